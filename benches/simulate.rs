@@ -10,11 +10,23 @@ use std::process::Command;
 mod process;
 
 const SIZES: [usize; 2] = [50, 500];
-/// Each with the settings of its policy, and the budget of its NodePool.
-const FORECASTS: [(&str, &str, &str); 2] = [
-    ("replaceDrifted", "replaceDrifted: true, surge: {readyTimeout: 20m}", "{nodes: '0', reasons: [Drifted]}"),
-    ("marks", "surge: {readyTimeout: 20m, by: Karpenter, atOnce: 10%}", "{nodes: 10%}"),
-];
+const MANIFESTS: &str = "\
+apiVersion: noderotation.io/v1alpha1
+kind: RotationPolicy
+metadata: {name: nights}
+spec:
+  nodePoolSelector: {}
+  maintenanceWindows: [{timezone: Europe/Berlin, days: [Mon-Sun], start: '01:00', end: '05:00'}]
+  replaceDrifted: true
+  surge: {readyTimeout: 20m}
+---
+apiVersion: karpenter.sh/v1
+kind: NodePool
+metadata: {name: web}
+spec:
+  disruption: {budgets: [{nodes: '0', reasons: [Drifted]}]}
+  template: {spec: {expireAfter: 336h, terminationGracePeriod: 1h}}
+";
 /// With JSON output, the example fleet has no simulation with rollouts, like the other forecasts.
 const EXAMPLE: [&str; 2] = ["--output", "json"];
 /// The example fleet takes a moment, so it runs this often before each forecast.
@@ -22,33 +34,13 @@ const EXAMPLE_RUNS: u8 = 5;
 
 fn main() {
     let asked: Vec<usize> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, MANIFESTS).unwrap();
     for nodes in if asked.is_empty() { &SIZES[..] } else { &asked } {
-        for (name, settings, budget) in FORECASTS {
-            let example = (0..EXAMPLE_RUNS).map(|_| cpu_seconds(&EXAMPLE)).sum::<f64>() / f64::from(EXAMPLE_RUNS);
-            let file = tempfile::NamedTempFile::new().unwrap();
-            std::fs::write(&file, manifests(settings, budget)).unwrap();
-            let seconds = cpu_seconds(&["--filename", file.path().to_str().unwrap(), "--nodes", &nodes.to_string()]);
-            println!("{name:14} {nodes:5} nodes {seconds:7.2} s {:7.1} times the example fleet ({example:.2} s)", seconds / example);
-        }
+        let example = (0..EXAMPLE_RUNS).map(|_| cpu_seconds(&EXAMPLE)).sum::<f64>() / f64::from(EXAMPLE_RUNS);
+        let seconds = cpu_seconds(&["--filename", file.path().to_str().unwrap(), "--nodes", &nodes.to_string()]);
+        println!("{nodes:5} nodes {seconds:7.2} s {:7.1} times the example fleet ({example:.2} s)", seconds / example);
     }
-}
-
-fn manifests(settings: &str, budget: &str) -> String {
-    let window = "{timezone: Europe/Berlin, days: [Mon-Sun], start: '01:00', end: '05:00'}";
-    format!(
-        "apiVersion: noderotation.io/v1alpha1
-kind: RotationPolicy
-metadata: {{name: nights}}
-spec: {{nodePoolSelector: {{}}, maintenanceWindows: [{window}], {settings}}}
----
-apiVersion: karpenter.sh/v1
-kind: NodePool
-metadata: {{name: web}}
-spec:
-  disruption: {{budgets: [{budget}]}}
-  template: {{spec: {{expireAfter: 336h, terminationGracePeriod: 1h}}}}
-"
-    )
 }
 
 fn cpu_seconds(flags: &[&str]) -> f64 {

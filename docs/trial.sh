@@ -81,7 +81,7 @@ check_cluster() {
   [[ -z $found ]] || refuse "the cluster has ${found%%$'\n'*}, and a pass of the trial would act on all pools. Try one node with: noderotation rotate NODE"
   found=$(k get nodepools.karpenter.sh,nodeclaims.karpenter.sh,nodes -o json |
     jq -r 'first(.items[] | select(.metadata | .annotations + .labels // {} | keys | any(startswith("noderotation.io/"))) | "\(.kind) \(.metadata.name)")')
-  [[ -z $found ]] || refuse "$found has marks of an earlier installation. Remove them with $(dirname "$0")/clean-up.sh"
+  [[ -z $found ]] || refuse "$found has annotations or labels of an earlier installation. Remove them with $(dirname "$0")/clean-up.sh"
   found=$(k get namespaces,nodepools.karpenter.sh,priorityclasses --field-selector "metadata.name=$trial" -o name)
   [[ -z $found ]] || refuse "the trial needs the name of ${found%%$'\n'*}, which is somebody else's"
 }

@@ -12,8 +12,8 @@ use noderotation_core::{
         blocker_table::BlockerKind,
         context::Config,
         decide::{Decision, Draft, Schedules, schedules},
-        methods::placeholder::flight,
         notice::Notice,
+        placeholder::flight,
         records,
         records::Records,
         report::{
@@ -21,7 +21,7 @@ use noderotation_core::{
             history::digest::{Closed, Digest, digests},
             problems,
         },
-        step::{Assessment, Drift, Step},
+        step::{Assessment, Step},
     },
     stored::{anchors::Anchor, totals::Totals},
     view::View,
@@ -244,10 +244,6 @@ async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, conc
             HistoryWrite::Failed => report.is_history_behind = true,
         }
         let mut assessment = *step.assessment;
-        if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
-            assessment.drift = Drift::NotHeld;
-            assessment.problems.insert(problems::Kind::DriftNotHeld);
-        }
         if let Some(anchors) = &performed.anchors {
             // A node that has waited for its Jobs starts with the anchor that it had.
             assessment.in_flight.retain(|seen| step.start.as_ref().is_none_or(|start| start.candidate.claim != seen.claim));

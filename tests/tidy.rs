@@ -172,24 +172,24 @@ fn modules_import_from_lower_layers_only() {
     }
 }
 
+/// Fails if anything among the rules imports this folder of `rotation`, except for the stages.
+fn only_the_stages_import(folder: &str, fix: &str) {
+    let is_in = |module: &Module, folder: &str| module[0] == "rotation" && module.get(1).is_some_and(|own| own == folder);
+    let is_rule = |module: &Module| module[0] == "rotation" && module.len() > 1 && !is_in(module, folder);
+    let into_folder = imports().into_iter().filter(|(from, to)| is_rule(from) && is_in(to, folder));
+    let (of_stages, found): (Vec<_>, Vec<_>) = into_folder.partition(|(from, _)| is_in(from, "stages"));
+    assert!(!of_stages.is_empty(), "no stage imports rotation/{folder}: if it has moved, give this test its new name");
+    none(found.into_iter().map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))), fix);
+}
+
 #[test]
-fn only_the_stages_import_a_method() {
-    let method = |module: &Module| module.get(2).filter(|_| module[0] == "rotation" && module[1] == "methods").cloned();
-    let is_rule = |module: &Module| module[0] == "rotation" && module.len() > 1 && module[1] != "stages" && module[1..] != ["methods"];
-    let is_foreign = |from: &Module, to: &Module| method(to).is_some() && method(from) != method(to);
-    let found = imports().into_iter().filter(|(from, to)| is_rule(from) && is_foreign(from, to));
-    none(
-        found.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))),
-        "only the stages know the methods: pass in a value from there",
-    );
+fn only_the_stages_import_the_placeholder() {
+    only_the_stages_import("placeholder", "only the stages know the steps of a rotation: pass in a value from there");
 }
 
 #[test]
 fn only_the_stages_import_a_report() {
-    let is_in = |module: &Module, folder: &str| module[0] == "rotation" && module.get(1).is_some_and(|own| own == folder);
-    let is_rule = |module: &Module| module[0] == "rotation" && module.len() > 1 && !is_in(module, "stages") && !is_in(module, "report");
-    let found = imports().into_iter().filter(|(from, to)| is_rule(from) && is_in(to, "report"));
-    none(found.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))), "no rule depends on a report: let a stage add it");
+    only_the_stages_import("report", "no rule depends on a report: let a stage add it");
 }
 
 #[test]

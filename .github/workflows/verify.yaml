@@ -34,7 +34,7 @@ jobs:
         part: ${{ fromJSON(needs.build.outputs.parts) }}
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
-        # The part `e2e` needs the released commit.
+        # The tests of upgrades need released commits.
         with: {persist-credentials: false, fetch-depth: 0}
       - uses: ./.github/actions/make
         with:

@@ -13,7 +13,7 @@ use kube::{
 };
 use noderotation::clock::wall;
 use noderotation_core::api::{
-    keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PLACEHOLDER_PREFIX, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
+    keys::{DO_NOT_DISRUPT, HASH, LAST_ROTATION_AT, MOVED, PLACEHOLDER_PREFIX, PREFIX, STARTED_AT, WINDOW_SETTLED_AT},
     time::to_annotation,
 };
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ use crate::objects;
 
 /// The number of NodePools at each size.
 pub const POOLS: usize = 10;
-/// Each of so many workloads has a Ready Pod on each node of the pool that goes by marks. The other Pods have no owner.
+/// Each of so many workloads has a Ready Pod on each node of the first pool. The other Pods have no owner.
 const WORKLOADS: usize = 30;
 pub const SLOTS: usize = 25;
 /// The Deployments and Pods of a crowded namespace.
@@ -46,9 +46,7 @@ pub enum Mood {
     Gated,
     /// A window is open, all nodes are due, and each pool starts a rotation.
     Rotating,
-    /// The same, but one pool marks up to 50 NodeClaims.
-    Marking,
-    /// The same, but one pool has [`SLOTS`] rotations by placeholder in flight.
+    /// The same, but one pool has [`SLOTS`] rotations in flight.
     Surging,
     /// One pool starts a rotation, and its workloads share their namespace with many others.
     Crowded,
@@ -72,8 +70,8 @@ impl Fleet {
         let client = self.plane.client();
         let new = (self.claims..claims).map(|number| (pool(number % POOLS), node_name(number)));
         stream::iter(new).for_each_concurrent(AT_ONCE, |(pool, name)| make_claim(client.clone(), pool, name)).await;
-        let marked = (self.claims..claims).filter(|number| number % POOLS == 0).map(node_name);
-        let replicas = marked.flat_map(|node| (0..WORKLOADS).map(move |workload| (node.clone(), workload)));
+        let of_first_pool = (self.claims..claims).filter(|number| number % POOLS == 0).map(node_name);
+        let replicas = of_first_pool.flat_map(|node| (0..WORKLOADS).map(move |workload| (node.clone(), workload)));
         stream::iter(replicas).for_each_concurrent(AT_ONCE, |(node, workload)| make_replica(client.clone(), node, workload)).await;
         self.claims = self.claims.max(claims);
     }
@@ -147,19 +145,18 @@ impl Fleet {
         let window = |days: &[&str], end: &str| json!([{"timezone": "Europe/Berlin", "days": days, "start": "00:00", "end": end}]);
         match mood {
             Mood::Outside => spec["maintenanceWindows"] = window(&[&later], "04:00"),
-            Mood::Gated | Mood::Rotating | Mood::Marking | Mood::Surging | Mood::Crowded => {
+            Mood::Gated | Mood::Rotating | Mood::Surging | Mood::Crowded => {
                 spec["maintenanceWindows"] = window(&all, "24:00");
                 spec["ageThreshold"] = json!("1s");
                 spec["suspend"] = json!(mood == Mood::Gated);
             }
         }
         match mood {
-            Mood::Marking => spec["surge"]["by"] = json!("Karpenter"),
             Mood::Surging => spec["surge"] = json!({"readyTimeout": "1h", "maxSurge": SLOTS, "cooldownAfter": "0s"}),
             Mood::Crowded => spec["surge"]["cooldownAfter"] = json!("0s"),
             Mood::Outside | Mood::Gated | Mood::Rotating => {}
         }
-        if matches!(mood, Mood::Marking | Mood::Surging | Mood::Crowded) {
+        if matches!(mood, Mood::Surging | Mood::Crowded) {
             spec["nodePoolSelector"] = json!({"matchLabels": {"name": pool(0)}});
             let pass = json!({"at": started, "scope": "workloads", "nodes": {"since": started, "daemonSets": []}});
             let moved = json!({"drains": {}, "canary": {"verdict": {"passed": pass}}});
@@ -262,9 +259,6 @@ async fn restore(client: &Client, path: &str) {
             continue;
         }
         let mut patch = json!({"metadata": {"annotations": annotations, "labels": labels}});
-        if annotations.get(HASH_WAS).is_some() {
-            patch["metadata"]["annotations"][HASH] = json!(objects::HASH);
-        }
         if path.ends_with("nodes") {
             patch["spec"] = json!({"unschedulable": null, "taints": null});
         }

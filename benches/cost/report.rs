@@ -126,12 +126,6 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     verdict.number(&format!("idle at {last} claims: peak RSS in MB"), large.pass.memory as f64 / 1000.0, MEMORY as f64 / 1000.0);
     let ratio = large.pass.memory as f64 / without_pods.pass.memory as f64;
     verdict.number(&format!("idle: peak RSS with {} Pods / without", large.pods), ratio, WITH_PODS);
-    let marking = at(Mood::Marking, last);
-    verdict.number(
-        &format!("marks at {last} claims, {} writes: wall / deadline", writes(marking)),
-        marking.pass.wall.as_secs_f64() / 45.0,
-        0.5,
-    );
     for surging in seen.iter().filter(|seen| seen.mood == Mood::Surging) {
         verdict.number(&format!("{SLOTS} in flight at {last} claims: wall / deadline"), surging.pass.wall.as_secs_f64() / 45.0, 0.5);
     }

@@ -36,7 +36,7 @@ pub async fn bench(flags: &Flags) -> ExitCode {
         if claims == flags.sizes[0] {
             println!("bench: mean sizes in bytes: {:?}", stage.fleet.sizes().await);
         }
-        for mood in [Mood::Outside, Mood::Gated, Mood::Rotating, Mood::Marking] {
+        for mood in [Mood::Outside, Mood::Gated, Mood::Rotating] {
             seen.push(stage.measure(mood, claims, claims * flags.pods).await);
             report::print(&seen[seen.len() - 1]);
         }
@@ -64,7 +64,7 @@ impl Stage {
         if mood == Mood::Surging {
             for _ in 0..SLOTS {
                 self.pass(&self.kubeconfig);
-                self.settle(mood, false).await;
+                self.settle(mood).await;
             }
             assert_eq!(self.fleet.rotating().await.len(), SLOTS, "each pass starts one rotation");
         }
@@ -75,29 +75,26 @@ impl Stage {
             if mood == Mood::Crowded {
                 assert_eq!(self.fleet.rotating().await.len(), 1, "the pass starts a rotation");
             }
-            self.settle(mood, true).await;
+            self.settle(mood).await;
             lists.push(self.raw(&self.kubeconfig));
         }
         // Counting takes time, so it has its own runs.
         let counted = self.wire.kubeconfig.display().to_string();
         let requests = during(&self.fleet.plane, || self.pass(&counted)).await;
         let traffic = self.wire.take();
-        self.settle(mood, false).await;
+        self.settle(mood).await;
         let raw_requests = during(&self.fleet.plane, || self.raw(&counted)).await.len();
         let raw_traffic = self.wire.take();
         let (pass, raw) = (Cost::median(&passes[1..]), Cost::median(&lists[1..]));
         Seen { mood, claims, pods, pass, raw, requests, traffic, raw_requests, raw_traffic }
     }
 
-    async fn settle(&self, mood: Mood, is_repeated: bool) {
-        if matches!(mood, Mood::Rotating | Mood::Marking | Mood::Crowded) {
+    async fn settle(&self, mood: Mood) {
+        if matches!(mood, Mood::Rotating | Mood::Crowded) {
             self.fleet.reset().await;
         }
         if mood == Mood::Surging {
             self.fleet.restart_waits().await;
-        }
-        if mood == Mood::Marking && is_repeated {
-            self.fleet.turn(mood).await;
         }
         self.fleet.stir().await;
     }

@@ -11,7 +11,7 @@ rules:
   - apiGroups: [noderotation.io]
     resources: [rotationpolicies/status]
     verbs: [patch]
-  # Write the state of a rotation into annotations, and the disruption budgets of driftInWindows.
+  # Write the state of a rotation into annotations.
   - apiGroups: [karpenter.sh]
     resources: [nodepools]
     verbs: [get, list, patch]

@@ -38,8 +38,7 @@ pub(crate) mod reason;
 /// The patch of `unfreeze`.
 const NO_FREEZE: [(&str, Option<&str>); 2] = [(keys::FREEZE, None), (keys::FREEZE_REASON, None)];
 
-const WITHOUT_PASSES: &str =
-    "The freeze takes effect with the next pass. Until then, Karpenter can still replace marked and drifted nodes.";
+const WITHOUT_PASSES: &str = "The freeze takes effect with the next pass.";
 
 const FREEZE_EXAMPLES: &str = "\
 Examples:

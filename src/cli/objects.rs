@@ -11,7 +11,6 @@ use std::{
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::util::intstr::IntOrString};
 use noderotation_core::{
     api::{
-        budget,
         deployment::Deployment,
         json::from_value,
         karpenter::{NodeClaim, NodePool},
@@ -185,12 +184,8 @@ impl Input {
             }
         };
         pool.spec.template.spec.fill_defaults();
-        if value["metadata"]["managedFields"].is_null() {
-            pool.budget_managers = nodepool::budget_managers(&value);
-        }
         self.flaws.extend(problems.iter().map(|problem| pool_diagnostic(problem, &pool, object)));
         self.flaws.extend(misplaced_in_limits(&value, object));
-        self.flaws.extend(copied_budgets_warning(&pool, object));
         self.pools.push((pool, object.clone()));
         Ok(())
     }
@@ -275,13 +270,6 @@ fn misplaced_in_limits(pool: &Value, object: &FileObject) -> Vec<Diagnostic> {
         Some(Diagnostic::new(Severity::Warning, "UnknownField", object, &format!("spec.limits.{name}"), &message))
     };
     names.filter_map(warning).collect()
-}
-
-/// Returns a warning if a manifest contains noderotation's own budget entries, which each apply would reset.
-fn copied_budgets_warning(pool: &NodePool, object: &FileObject) -> Option<Diagnostic> {
-    let message = "contains entries that noderotation manages, and each apply would reset them: remove them from the manifest";
-    let is_copied = budget::has_ours(pool) && pool.metadata.uid.is_empty();
-    is_copied.then(|| Diagnostic::new(Severity::Warning, "DriftNotHeld", object, "spec.disruption.budgets", message))
 }
 
 /// Returns a list with one validation problem, at the field `path`.

@@ -161,7 +161,7 @@ pub(super) async fn close(args: &CloseArgs, connection: &Connection) -> Result<S
         let start = open_window(pool, now).map_or(now, |open| open.start);
         write_window(connection, pool, Occurrence { start, end: now }).await?;
     }
-    let consequence = "This takes effect with the next pass. Until then, Karpenter can still replace marked and drifted nodes.";
+    let consequence = "This takes effect with the next pass.";
     let calendar = Calendar::for_pool(&view, &pools[0].metadata.name, now);
     let overdue = overdue_pass::warning(connection, &connection.unchecked_session(), calendar, consequence).await;
     Ok(format!("{}: the one-off window is closed.{overdue}", list_pools(&pools)))

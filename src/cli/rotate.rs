@@ -107,7 +107,7 @@ async fn cancel(args: &RotateArgs, connection: &Connection, view: &View, claim: 
     let is_anchored = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, name).is_some());
     let rest = if claim.is_leaving() {
         " Its replacement has already started, and continues.".into()
-    } else if is_anchored || claim.is_marked() {
+    } else if is_anchored {
         format!(" Its rotation has already started. To roll it back, run `noderotation abort {pool}`.")
     } else {
         String::new()

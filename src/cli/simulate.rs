@@ -146,13 +146,8 @@ pub(super) struct PolicyArgs {
     pub max_age: Option<TimeDelta>,
 
     /// Replace this number or percentage of nodes at a time (sets surge.maxSurge in all policies)
-    #[arg(long, value_name = "NODES", value_parser = whatif::parse_node_count, conflicts_with = "at_once")]
-    pub max_surge: Option<Nodes>,
-
-    /// Let Karpenter replace this number or percentage of nodes at a time (sets surge.by and surge.atOnce in all
-    /// policies)
     #[arg(long, value_name = "NODES", value_parser = whatif::parse_node_count)]
-    pub at_once: Option<Nodes>,
+    pub max_surge: Option<Nodes>,
 }
 
 #[derive(Debug, Default, Args)]
@@ -238,7 +233,7 @@ Examples:
   noderotation simulate --from-cluster --html forecast.html
   noderotation simulate --nodes 200 --pools 5 --expire-after 480h \\
     --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
-  noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
+  noderotation simulate --nodes 500 --pools 1 --max-surge 10% --provisioning 1m
   noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h
   kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,deploy,rs,sts,ns \\
     -A -o yaml --show-managed-fields >all.yaml

@@ -33,7 +33,7 @@ pub use findings::Population;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bucket {
-    /// It is being rotated with a placeholder, or replaced by Karpenter under a mark.
+    /// It is being rotated.
     InFlight,
     Deleting,
     /// Its rotation state is `expired`.

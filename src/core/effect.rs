@@ -12,7 +12,6 @@ use crate::api::{
     shared::Shared,
 };
 
-mod budgets;
 mod claim;
 mod deployment;
 mod guard;
@@ -27,7 +26,7 @@ pub use deployment::DeploymentWrite;
 pub use node::{NodeWrite, Owner, has_our_annotations, is_tainted};
 pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
-pub use pool::{End, Ended, PoolWrite, Record, SurgePath};
+pub use pool::{End, Ended, PoolWrite, SurgePath};
 
 /// One write to the named object.
 #[derive(Debug, Clone, PartialEq)]

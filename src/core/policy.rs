@@ -6,12 +6,7 @@ use std::borrow::Cow;
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::api::{
-    budget::Nodes,
-    karpenter::{NodePool, QUEUE},
-    keys,
-    zone::Zone,
-};
+use crate::api::{budget::Nodes, karpenter::NodePool, keys, zone::Zone};
 
 pub mod drift;
 pub mod read;
@@ -31,8 +26,19 @@ pub struct Policy {
     pub settings: Settings,
     /// The validation errors. A valid policy has none.
     pub problems: Vec<Problem>,
+    /// The edit that replaces its deprecated fields, if they have an effect.
+    pub conversion: Option<Conversion>,
     /// The stored status, or `null`.
     pub status: serde_json::Value,
+}
+
+/// The edit that takes a policy's deprecated fields out.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Conversion {
+    /// Names the fields, and says what they mean until then.
+    pub meaning: String,
+    /// The merge patch for the policy.
+    pub patch: serde_json::Value,
 }
 
 /// A validation error in one field.
@@ -43,14 +49,6 @@ pub struct Problem {
     pub path: String,
     /// The invalid value as JSON, and what a valid one looks like.
     pub message: String,
-}
-
-/// How a node's replacement is launched (`surge.by`).
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
-pub enum ReplacementMethod {
-    #[default]
-    Placeholder,
-    Karpenter,
 }
 
 /// The age at which a node is due for replacement.
@@ -76,11 +74,8 @@ pub struct Settings {
     pub suspend: bool,
     /// A PromQL query. No rotation starts while it has a result.
     pub pause_while: Option<String>,
-    pub drift_in_windows: bool,
     pub replace_drifted: bool,
-    pub by: ReplacementMethod,
-    pub at_once: Nodes,
-    /// The number of rotations by placeholder that a NodePool can have in flight.
+    /// The number of rotations that a NodePool can have in flight.
     pub max_surge: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
@@ -149,51 +144,15 @@ impl Settings {
         self.windows.first().map(|window| window.timezone).unwrap_or_default()
     }
 
-    /// Returns whether any setting makes passes watch the condition `Drifted` of the NodeClaims.
-    pub fn uses_drift(&self) -> bool {
-        self.by == ReplacementMethod::Karpenter || self.holds_drift()
-    }
-
-    /// Whether `maxSurge` allows several rotations by placeholder at a time, in a large enough NodePool.
+    /// Whether `maxSurge` allows several rotations at a time, in a large enough NodePool.
     pub fn allows_several(&self) -> bool {
-        self.by == ReplacementMethod::Placeholder && self.max_surge != Nodes::Count(1)
-    }
-
-    /// Whether the policy has drifted nodes replaced in the windows, by `driftInWindows` or `replaceDrifted`.
-    pub fn holds_drift(&self) -> bool {
-        self.drift_in_windows || self.replace_drifted
-    }
-
-    /// Returns the settings that determine how fast drifted nodes are replaced in a NodePool of this size. With
-    /// `driftInWindows`, Karpenter replaces them regardless of `surge.by`, and without placeholders.
-    pub fn for_drift(&self, nodes: usize) -> Self {
-        let mut settings = self.clone();
-        if self.drift_in_windows {
-            let at_once = self.at_once.count_in(nodes).min(QUEUE + 1);
-            settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
-        }
-        settings
+        self.max_surge != Nodes::Count(1)
     }
 
     /// Returns the settings that apply to this NodePool. With a successor, each node needs a placeholder, because nothing else
     /// shows that the successor can launch a node.
     pub fn for_pool(&self, pool: &NodePool) -> Cow<'_, Self> {
-        if pool.successor().is_none() {
-            return Cow::Borrowed(self);
-        }
-        let replace_drifted = self.holds_drift();
-        Cow::Owned(Self {
-            by: ReplacementMethod::Placeholder,
-            forceful_fallback: false,
-            drift_in_windows: false,
-            replace_drifted,
-            ..self.clone()
-        })
-    }
-
-    /// Switches the settings to replacement by Karpenter, `at_once` nodes at a time and without a cooldown.
-    pub fn by_karpenter(&mut self, at_once: Nodes) {
-        (self.by, self.at_once, self.cooldown_after) = (ReplacementMethod::Karpenter, at_once, TimeDelta::zero());
+        if pool.successor().is_none() { Cow::Borrowed(self) } else { Cow::Owned(Self { forceful_fallback: false, ..self.clone() }) }
     }
 
     /// Returns the default of `failurePause`: as long as the cooldown, but at least ten minutes.
@@ -215,10 +174,7 @@ impl Default for Settings {
             blackouts: Vec::new(),
             suspend: false,
             pause_while: None,
-            drift_in_windows: false,
             replace_drifted: false,
-            by: ReplacementMethod::Placeholder,
-            at_once: Nodes::DEFAULT,
             max_surge: Nodes::Count(1),
             ready_timeout: TimeDelta::minutes(15),
             cooldown_after,

@@ -1,6 +1,6 @@
 //! Decides the next step of each NodePool in a pass, and returns it as data. [`decide`] runs the `stages`. They ask
-//! [`blockers`] whether a node can be replaced and `slots` how many can be, and get the writes from one of the
-//! [`methods`]. No rule depends on [`report`].
+//! [`blockers`] whether a node can be replaced and `slots` how many can be, and get the writes from
+//! [`placeholder`]. No rule depends on [`report`].
 
 pub mod blocker;
 pub mod blocker_table;
@@ -10,8 +10,9 @@ pub(crate) mod deadline;
 pub mod decide;
 mod destination;
 mod drain;
-pub mod methods;
+mod endless_drift;
 pub mod notice;
+pub mod placeholder;
 pub(crate) mod postponement;
 mod problem_table;
 pub mod records;
@@ -19,6 +20,7 @@ mod recovery;
 pub mod report;
 pub mod rollouts;
 mod slots;
+mod slow_drains;
 mod stages;
 pub(crate) mod state;
 pub mod step;

@@ -24,7 +24,7 @@ use noderotation_core::{
     },
     effect::{Effect, Fresh, Kind, Target},
     pods::{nodes_of_pods_with, workload::Workload},
-    view::{Answer, Facts, NO_POOL, Need, PodEvent, Unread, View},
+    view::{Answer, BLOCKED, Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
 use super::{
@@ -156,12 +156,6 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             let nodes = nodes_of(api, &pool).await?;
             Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
         }
-        Need::UnreadyNodes(pool) => {
-            let list = List::new("Node", NODES).with_label_selector(format!("{}={pool}", keys::NODEPOOL_LABEL));
-            let unready = |node: Node| (!node.is_ready()).then_some(node.metadata.name);
-            let names = read_all_items(api, &list, |raw| json::direct(raw).map(unready)).await?;
-            Box::new(|facts| drop(facts.unready_nodes.insert(pool, names.into_iter().flatten().collect())))
-        }
         Need::Node(name) => {
             let target = Target { kind: Kind::Node, namespace: String::new(), name: name.clone() };
             let found = execute::read(api, &target).await?;
@@ -209,9 +203,9 @@ async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<St
             require_rollout_permission(api, &write.0, &answer)?;
             Box::new(|facts| drop(facts.dry_runs.insert(write, answer)))
         }
-        Need::ClaimEvents(reason) => {
-            let notes = claim_events(api, reason).await?;
-            Box::new(move |facts| drop(facts.claim_events.insert(reason, notes)))
+        Need::BlockedClaims => {
+            let notes = blocked_claims(api).await?;
+            Box::new(|facts| facts.blocked_claims = Some(notes))
         }
         // The session queries Prometheus, and workloads are read in batches.
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
@@ -229,9 +223,9 @@ async fn events_about(api: &Api, pod: &str, view: &View) -> Result<Vec<Event>, U
     read_all_items(api, &list.with_field_selector(format!("regarding.kind=Pod,regarding.name={pod}{uid}")), json::from_slice).await
 }
 
-/// Returns the newest message of the Events with this reason about each NodeClaim, by its UID.
-async fn claim_events(api: &Api, reason: &str) -> Result<BTreeMap<String, String>, Unread> {
-    let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
+/// Returns the newest message of the `DisruptionBlocked` Events about each NodeClaim, by its UID.
+async fn blocked_claims(api: &Api) -> Result<BTreeMap<String, String>, Unread> {
+    let list = super::events::list(format!("regarding.kind=NodeClaim,reason={BLOCKED}"));
     let to_entry = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
     let mut entries = read_all_items(api, &list, |raw| json::from_slice(raw).map(to_entry)).await?;
     entries.sort();

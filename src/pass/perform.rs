@@ -89,11 +89,6 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     if let Some(start) = step.start.as_ref().filter(|_| may_start && performed.aborted.is_none()) {
         performed = apply_start(cluster, &start.command.effects, performed).await;
     }
-    for planned in step.last_writes() {
-        if !performed.failed() {
-            performed = performed.then(alone(cluster, planned).await);
-        }
-    }
     if performed.aborted.is_none() {
         let events: Vec<Notice> = performed.conditions.iter().chain(step.events()).cloned().collect();
         cluster.publish(&events).await;

@@ -355,7 +355,7 @@ pub struct Model {
     pub bad_image: Option<Range<Time>>,
     /// No Pod of a DaemonSet becomes Ready on a node that is launched in this period. The template does not change.
     pub bad_image_for_daemons: Option<Range<Time>>,
-    /// Whether Karpenter detects drift by comparing template hashes. A managed Karpenter may not.
+    /// Whether Karpenter detects drift by comparing template hashes. Tests that set the condition themselves turn it off.
     pub compares_hashes: bool,
 }
 

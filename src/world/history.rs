@@ -125,13 +125,11 @@ pub enum Event {
     Started,
     /// The replacement node was Ready, so the NodeClaim was deleted and its drain began.
     Draining,
-    /// Karpenter deleted the NodeClaim for drift, without noderotation having marked it.
+    /// Karpenter deleted the NodeClaim for drift.
     Drifted,
     /// It was deleted in the window without a replacement node.
     Fallback,
     Completed,
-    /// noderotation removed the mark that made Karpenter treat the NodeClaim as drifted.
-    Unmarked,
     /// A rotation was rolled back.
     Failed,
     /// The rotation ended because something else deleted the NodeClaim, such as Karpenter at expiration.

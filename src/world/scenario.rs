@@ -14,7 +14,7 @@ use noderotation_core::{
         time::{Time, format_duration},
         zone::Zone,
     },
-    policy::{Policy, resolve::governing},
+    policy::{Policy, drift::with_drift_budget, resolve::governing},
     rotation::{context::Config, notice::Notice},
     schedule::{
         derive::Derivation,
@@ -167,22 +167,19 @@ impl Scenario {
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
-    /// Compares when drifted nodes are replaced after a template change: without `driftInWindows`, with it, and with
-    /// the policies unchanged if one has `replaceDrifted`. `forecast` must be that of this scenario.
+    /// Compares when drifted nodes are replaced after a template change: without `replaceDrifted`, and with it and the drift
+    /// budget. `forecast` must be that of this scenario.
     pub(crate) fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
         let Some(&as_they_are) = forecast.drift.first() else { return Vec::new() };
-        let by_karpenter = [false, true].map(|drift_in_windows| {
-            let mut other = self.clone();
-            for policy in other.policies.values_mut() {
-                policy.settings.drift_in_windows = drift_in_windows;
-                policy.settings.replace_drifted = false;
-            }
-            let play = || other.count_drifted(&other.rules(), &other.play_with_passes(on_day)).unwrap_or_default();
-            Drifted { drift_in_windows, ..if other.policies == self.policies { as_they_are } else { play() } }
-        });
-        let replaces = self.policies.values().any(|policy| policy.settings.replace_drifted);
-        let by_placeholder = replaces.then_some(Drifted { replace_drifted: true, ..as_they_are });
-        by_karpenter.into_iter().chain(by_placeholder).collect()
+        let is_set = self.policies.values().any(|policy| policy.settings.replace_drifted);
+        let mut other = self.clone();
+        other.policies.values_mut().for_each(|policy| policy.settings.replace_drifted = !is_set);
+        for spec in other.pools.iter_mut().filter(|_| !is_set) {
+            spec.pool.spec.disruption["budgets"] = with_drift_budget(&spec.pool).into();
+        }
+        let otherwise = other.count_drifted(&other.rules(), &other.play_with_passes(on_day)).unwrap_or_default();
+        let (without, with) = if is_set { (otherwise, as_they_are) } else { (as_they_are, otherwise) };
+        vec![without, Drifted { replace_drifted: true, ..with }]
     }
 
     /// Counts the nodes that were replaced for drift, inside and outside of windows. Returns `None` if the scenario has
@@ -209,7 +206,7 @@ impl Scenario {
     /// Returns the cluster-wide limit on concurrent rotations, or `None` if it is unset or the NodePools could never
     /// exceed it.
     pub(crate) fn limit(&self) -> Option<usize> {
-        let has_several = |policy: &Policy| policy.settings.uses_drift() || policy.settings.allows_several();
+        let has_several = |policy: &Policy| policy.settings.replace_drifted || policy.settings.allows_several();
         self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(has_several))
     }
 
@@ -226,7 +223,7 @@ impl Scenario {
             if let Some(unchanged) = spec.unchanged.take().filter(|_| !has_passes) {
                 spec.pool = unchanged;
             }
-            // Without noderotation, the NodePool has none of the disruption budgets that noderotation adds.
+            // Without noderotation, the NodePool has none of the disruption budgets that an earlier version left.
             if !has_passes && budget::has_ours(&spec.pool) {
                 spec.pool.spec.disruption["budgets"] = budget::of_others(&spec.pool).into();
             }

@@ -95,7 +95,7 @@ fn a_list_that_never_ends_is_reported_after_its_time_limit() {
 }
 
 /// A login page, or `{}` from a proxy, comes with status 200 instead of a list. If it counted as an empty list of
-/// NodePools, the pass would remove every placeholder and mark.
+/// NodePools, the pass would remove every placeholder and cordon.
 #[test]
 fn an_answer_that_is_no_list_never_counts_as_an_empty_list() {
     let answering = |words, body: &'static str| serving(words, move |_| Some(Reply::Text("200", body.into())));

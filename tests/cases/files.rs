@@ -231,10 +231,9 @@ fn without_pods_no_outages_are_counted() {
 }
 
 #[test]
-fn limits_without_room_stop_only_placeholders() {
+fn limits_without_room_stop_rotations() {
     let full = pool("").replacen("spec:\n", "status: {resources: {cpu: 8, nodes: 1}}\nspec:\n  limits: {cpu: 8}\n", 1);
     check(&full).prints("so no rotation starts");
-    check(&format!("{full}  surge: {{by: Karpenter}}\n")).prints("Karpenter replaces one at a time").never_says("no rotation starts");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     program::POLICY,
-    reading::{node, pool},
+    reading::{change, node, pool},
     server::{Reply, Server},
 };
 
@@ -75,19 +75,19 @@ fn a_large_neighbour_neither_frees_nor_holds_a_node() {
 
 #[test]
 fn status_names_the_node_and_the_safeguard_that_was_overridden_for_it() {
-    let mut by_marks: Value = serde_yaml_ng::from_str(POLICY).unwrap();
+    let mut policy: Value = serde_yaml_ng::from_str(POLICY).unwrap();
     let always = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
-    json_patch::merge(&mut by_marks["spec"], &json!({"maintenanceWindows": always, "ageThreshold": "1h", "surge": {"by": "Karpenter"}}));
-    let hashed = |mut object: Value| {
-        object["metadata"]["annotations"] = json!({"karpenter.sh/nodepool-hash": "1", "karpenter.sh/nodepool-hash-version": "v3"});
-        object
-    };
+    json_patch::merge(&mut policy["spec"], &json!({"maintenanceWindows": always, "ageThreshold": "1h"}));
     let [claim, _] = node("web-1", wall() - TimeDelta::hours(2));
-    let server = shop(Server::healthy(), 2).with([by_marks, hashed(pool("web")), hashed(claim), pod("cart", 1, "elsewhere", "False")]);
+    let server = shop(Server::healthy(), 2).with([policy, claim, pod("cart", 1, "elsewhere", "False")]);
     server.cluster.store(|store| store.now = Some(wall()));
     server.run("run").exits(0);
     server.run("status").never_says("overridden");
     server.run("rotate web-1 --yes").exits(0);
+    server.run("run").exits(0);
+    let server = server.with(node("web-2", wall()));
+    let running = json!({"spec": {"nodeName": "ip-web-2"}, "status": {"phase": "Running"}});
+    change(&server, "/api/v1/namespaces/node-rotation-system/pods/noderotation-surge-web-1", running);
     server.run("run").exits(0);
     server.run("status").prints("a safeguard was overridden for web-1 (");
 }

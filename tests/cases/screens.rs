@@ -72,13 +72,13 @@ fn a_query_that_fails_is_overridden_before_the_expiry() {
 }
 
 #[test]
-fn the_drifted_node_of_a_static_pool_has_its_day_and_gets_no_advice_on_windows() {
+fn the_drifted_node_of_a_static_pool_is_left_to_karpenter_and_gets_no_advice_on_windows() {
     let server = without_jobs();
-    change(&server, NIGHTS, json!({"spec": {"driftInWindows": true, "minRotationChances": 1}}));
+    change(&server, NIGHTS, json!({"spec": {"minRotationChances": 1}}));
     change(&server, &format!("{POOLS}/web"), json!({"spec": {"replicas": 2}}));
     assert_eq!(fate(&server, "web-2"), "expires");
     drifted(&server, "web-2");
-    assert_eq!(fate(&server, "web-2"), "replaced");
+    assert_eq!(fate(&server, "web-2"), "drifts");
     server.run("plan web").never_says("minRotationChances");
 }
 
@@ -91,18 +91,17 @@ fn a_budget_that_no_policy_makes_up_for_is_a_finding() {
 }
 
 #[test]
-fn a_forecast_with_a_new_ami_advises_the_setting_that_fits() {
-    let advice =
-        |flags: &str| fed(&format!("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z {flags}"), "");
-    advice("").prints("To restrict node image updates in api to the windows, add").prints("set replaceDrifted: true");
-    advice("--at-once 2").prints("To restrict node image updates in api to the windows, set driftInWindows: true");
+fn a_forecast_with_a_new_ami_advises_replace_drifted() {
+    fed("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z", "")
+        .prints("To restrict node image updates in api to the windows, add")
+        .prints("set replaceDrifted: true");
 }
 
 #[test]
 fn a_forecast_with_replace_drifted_does_not_compare_settings_that_its_budget_blocks() {
     let policy = POLICY.replace("  nodePoolSelector", "  replaceDrifted: true\n  nodePoolSelector");
     let told = fed("simulate --policy - --nodes 4 --from 2026-12-01 --days 7 --drift-at 2026-12-03T12:00:00Z", policy);
-    told.prints("With replaceDrifted: true").never_says("Karpenter replaces 0");
+    told.prints("With replaceDrifted, noderotation").never_says("Karpenter replaces 0");
 }
 
 #[test]

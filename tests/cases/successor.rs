@@ -3,12 +3,11 @@
 use serde_json::{Value, json};
 
 use crate::{
-    large::{NIGHTS, all_due},
+    large::all_due,
     manual::annotate,
     program::{POLICY, fed},
-    reading::{POOLS, change, json_of, pool},
+    reading::{POOLS, pool},
     server::Server,
-    unread::pod,
 };
 
 fn naming(successor: &str) -> Value {
@@ -58,21 +57,4 @@ fn a_misspelled_successor_needs_action() {
     annotate(&server, &format!("{POOLS}/old"), &[("successor", "nwe")]);
     server.run("run").exits(0);
     server.run("status --exit-code").exits(1).prints(r#"its successor "nwe" doesn't exist"#);
-}
-
-#[test]
-fn a_drifted_node_of_a_retired_nodepool_only_expires_if_no_other_takes_its_pods() {
-    let tainted = json!({"spec": {"template": {"spec": {"taints": [{"key": "retired", "effect": "NoSchedule"}]}}}});
-    let closed = json!({"spec": {"limits": {"cpu": 0}}, "status": {"resources": {"cpu": 8}}});
-    for retired in [tainted, closed] {
-        let fate = |others: Option<Value>| {
-            let server = all_due(Server::healthy(), &["old"], 1).with(others).with([pod("StatefulSet", "db", "ip-old-0")]);
-            let conditions = ["Ready", "Initialized", "Drifted"].map(|kind| json!({"type": kind, "status": "True"}));
-            change(&server, "/apis/karpenter.sh/v1/nodeclaims/old-0", json!({"status": {"conditions": conditions}}));
-            change(&server, NIGHTS, json!({"spec": {"driftInWindows": true}}));
-            change(&server, &format!("{POOLS}/old"), retired.clone());
-            json_of(&server, "nodes old")["nodes"][0]["fate"].take()
-        };
-        assert_eq!([None, Some(pool("new"))].map(fate), ["expires", "replaced"], "{retired}");
-    }
 }

@@ -129,9 +129,10 @@ fn only_our_own_commands_reach_the_runner_of_github() {
 
 #[test]
 fn a_shell_reads_the_printed_patch_as_it_is_meant_and_the_manifest_has_only_valid_names() {
-    let budgets = json!([{"nodes": "5", "schedule": "0 9 * * *'; echo FORGED; '", "duration": "1h"}]);
+    let forged = json!({"nodes": "5", "schedule": "0 9 * * *'; echo FORGED; '", "duration": "1h"});
+    // The patch that replaces the entry of an earlier version repeats all others.
+    let budgets = json!([forged, {"nodes": "0", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"}]);
     let mut web = pool("web;FORGED");
-    web["spec"]["replicas"] = json!(1);
     web["spec"]["disruption"] = json!({"budgets": budgets});
     let ended = Server::healthy().with([web]).run(INIT);
     assert!(ended.stdout.contains("kind: RotationPolicy") && !ended.stdout.contains("FORGED"), "{ended}");
@@ -139,8 +140,9 @@ fn a_shell_reads_the_printed_patch_as_it_is_meant_and_the_manifest_has_only_vali
     let command = ended.log.lines().find(|line| line.trim_start().starts_with("kubectl patch")).unwrap();
     let script = format!("kubectl() {{ printf '%s\\n' \"$@\"; }}; {command}");
     let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().unwrap().stdout).unwrap();
-    let ["patch", "nodepool", "web;FORGED", "--type=merge", "-p", patch, _manager] = Vec::from_iter(words.lines())[..] else {
+    let ["patch", "nodepool", "web;FORGED", _manager, "--type=merge", "-p", patch, ..] = Vec::from_iter(words.lines())[..] else {
         panic!("{words}")
     };
-    assert_eq!(patch.parse::<Value>().unwrap()["spec"]["disruption"]["budgets"][0]["schedule"], budgets[0]["schedule"]);
+    assert!(patch.parse::<Value>().unwrap()["spec"]["disruption"]["budgets"].as_array().unwrap().contains(&forged), "{patch}");
+    assert!(!words.lines().any(|word| word == "FORGED"), "{words}");
 }

@@ -151,7 +151,10 @@ fn two_failed_attempts_in_a_row_are_reported_with_their_cause_and_a_remedy() {
         assert_eq!(server.cluster.get(CLAIM).unwrap()["metadata"]["annotations"]["noderotation.io/state"], "pending");
     };
     let assert_is_reported = || {
-        assert_needs_you(&server, &["ip-web-1", "2 attempts in a row have failed", "no replacement node was Ready", "surge.by: Karpenter"]);
+        assert_needs_you(
+            &server,
+            &["ip-web-1", "2 attempts in a row have failed", "no replacement node was Ready", "Allow more or larger instance types"],
+        );
         assert_nothing_is_promised(&server);
     };
     // No node ever comes for the placeholder.

@@ -15,11 +15,7 @@ pub fn surges(pool: &str) -> String {
 
 /// Refuses these requests of passes, unless the expression holds.
 pub fn forbid(name: &str, rule: Value, allowed: &str) -> [Value; 2] {
-    forbid_to(ACCOUNT, name, rule, allowed)
-}
-
-pub fn forbid_to(user: &str, name: &str, rule: Value, allowed: &str) -> [Value; 2] {
-    forbid_if(&format!("request.userInfo.username == '{user}'"), name, rule, allowed)
+    forbid_if(&format!("request.userInfo.username == '{ACCOUNT}'"), name, rule, allowed)
 }
 
 pub fn forbid_if(condition: &str, name: &str, rule: Value, allowed: &str) -> [Value; 2] {

@@ -58,7 +58,7 @@ pub async fn settle(passes: &Passes) {
     passes.until("nothing is in flight", async || join_all(POOLS.map(|pool| passes.anchor(pool))).await.iter().all(Option::is_none)).await;
     // One more pass removes the leftovers.
     passes.good_pass().await;
-    let marks = ["active-rotation", "surge-for", "cordoned", "marked", "do-not-disrupt", "started-at", "surge-claim"];
+    let marks = ["active-rotation", "surge-for", "cordoned", "do-not-disrupt", "started-at", "surge-claim"];
     let left = passes.leftovers().await.join("\n");
     assert!(!marks.iter().any(|mark| left.contains(mark)), "{left}");
     assert_eq!(passes.placeholders().await, [""; 0]);

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use control_plane::{NEVER_READY_LABEL, Options, SLOW_START_ANNOTATION};
-use futures::future::join_all;
 use serde_json::json;
 
 use crate::{
     passes::Passes,
-    policy::{With, by_karpenter, by_placeholder},
+    policy::{With, by_placeholder},
     pools::{large, pool, slow_to_stop},
     recovery::spoil_new_pods_if,
     workloads::agent,
@@ -17,22 +16,19 @@ use crate::{
 /// The `settleTimeout` of these tests, in seconds.
 const SETTLE: i64 = 20;
 
-/// Starts NodePools of four nodes, each with a DaemonSet of its name.
-async fn start(pools: &[&str]) -> Passes {
+/// Starts the NodePool `web` with four nodes, and a DaemonSet of its name.
+async fn start() -> Passes {
     let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await;
-    let launch = async |name: &&str| {
-        passes.apply(&[agent(name)]).await;
-        passes.launch(&pool(name), &slow_to_stop(large(name, 4).without_budget())).await;
-        passes.kubectl(&format!("wait --for=jsonpath={{.status.numberReady}}=4 daemonset/{name} --timeout=5m")).await;
-    };
-    join_all(pools.iter().map(launch)).await;
+    passes.apply(&[agent("web")]).await;
+    passes.launch(&pool("web"), &slow_to_stop(large("web", 4).without_budget())).await;
+    passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web --timeout=5m").await;
     passes
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_healthy_update_in_the_window_halts_nothing() {
-    let passes = start(&["web"]).await;
+    let passes = start().await;
     // Each slot replaces one node, and the other nodes stay due.
     let surge = json!({"maxSurge": 2, "cooldownAfter": "1h", "settleTimeout": format!("{SETTLE}s")});
     passes.restart(by_placeholder("web").with("surge", surge)).await;
@@ -49,24 +45,15 @@ async fn a_healthy_update_in_the_window_halts_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn pods_that_are_recreated_again_and_again_halt_each_method_at_the_first_node() {
-    let pools = ["placed", "marked", "drifted"];
-    let passes = start(&pools).await;
-    let settle_timeout = format!("{SETTLE}s");
-    passes.apply(&[by_placeholder("drifted").with("driftInWindows", true).with("surge.settleTimeout", &*settle_timeout)]).await;
-    passes.idle(2).await;
+async fn pods_that_are_recreated_again_and_again_halt_the_nodepool_at_the_first_node() {
+    let passes = start().await;
     spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['agent', 'probe']").await;
-    passes.install(&pool("drifted").expire_after("600h")).await;
-    let policies = [by_placeholder("placed").with("surge.readyTimeout", "200s"), by_karpenter("marked", 3)];
-    join_all(policies.map(|policy| passes.restart(policy.with("surge.settleTimeout", &*settle_timeout)))).await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "200s").with("surge.settleTimeout", format!("{SETTLE}s"))).await;
 
-    let has_halted = async |pool: &str| !passes.told("NewNodesBad", &format!("DaemonSet default/{pool}")).await.is_empty();
     let recreate_pods = async || {
         passes.kubectl(&format!("delete pods --selector={NEVER_READY_LABEL} --wait=false")).await;
-        !join_all(pools.map(has_halted)).await.contains(&false)
+        !passes.told("NewNodesBad", "DaemonSet default/web").await.is_empty()
     };
-    passes.until("each NodePool halts", recreate_pods).await;
-    let ready =
-        async |pool| passes.read(&format!("/apis/apps/v1/namespaces/default/daemonsets/{pool}")).await["status"]["numberReady"].take();
-    assert_eq!(join_all(pools.map(ready)).await, [4, 3, 3]);
+    passes.until("the NodePool halts", recreate_pods).await;
+    assert_eq!(passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await["status"]["numberReady"], 4);
 }

@@ -8,7 +8,7 @@ use std::{
 use control_plane::{ControlPlane, Options};
 use noderotation_core::{
     api::keys,
-    stored::{marks::Marks, moved::Moved},
+    stored::{moved::Moved, slow_drains::SlowDrains},
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -142,6 +142,12 @@ impl Passes {
         }
     }
 
+    /// Runs passes for as long as Karpenter protects a node that got Pods, and then takes to look at it.
+    pub async fn wait_for_karpenter(&self) {
+        let begun = Instant::now();
+        self.until("Karpenter has looked", async || begun.elapsed() > Duration::from_secs(35)).await;
+    }
+
     /// One NodePool, as JSON.
     pub async fn pool(&self, name: &str) -> Value {
         json!(self.plane.node_pools().get(name).await.unwrap())
@@ -165,6 +171,7 @@ impl Passes {
     /// Our keys that are left on any NodePool, NodeClaim, Node or Pod, as `Kind name: key`. The counters, the history,
     /// `alerted-at`, `last-rotation-at`, `cooldowns`, `no-node-at` and `window-settled-at` stay, so they are left out.
     pub async fn leftovers(&self) -> Vec<String> {
+        let only_tainted = serde_json::to_string(&SlowDrains { tainted: true, ..SlowDrains::default() }).unwrap();
         let mut left = Vec::new();
         for (group, kind) in [("apis/karpenter.sh", "nodepools"), ("apis/karpenter.sh", "nodeclaims"), ("api", "nodes"), ("api", "pods")] {
             for object in self.items(&format!("/{group}/v1/{kind}")).await {
@@ -188,10 +195,7 @@ impl Passes {
                     let is_harmless = |key: &str| match key {
                         keys::MOVED => has_only_ready_workloads(&object["metadata"][part][key]),
                         // While nodes are due in an open window, passes look for taints.
-                        keys::MARKS => {
-                            let marks: Marks = serde_json::from_str(object["metadata"][part][key].as_str().unwrap()).unwrap();
-                            marks == Marks { tainted: true, ..Marks::default() }
-                        }
+                        keys::MARKS => object["metadata"][part][key] == only_tainted,
                         _ => false,
                     };
                     left.extend(ours.filter(|key| !is_harmless(key)).map(|key| format!("{kind} {name}: {key}")));
@@ -231,7 +235,7 @@ impl Passes {
 fn has_only_ready_workloads(record: &Value) -> bool {
     let moved: Moved = serde_json::from_str(record.as_str().unwrap()).unwrap();
     let are_ready = moved.watches.iter().all(|watch| !watch.is_broken() && watch.health.ready_at.is_some());
-    are_ready && moved.drains.is_empty() && moved.protected.is_empty() && moved.canary.verdict.halt().is_none()
+    are_ready && moved.drains.is_empty() && moved.canary.verdict.halt().is_none()
 }
 
 /// One of our annotations on an object.

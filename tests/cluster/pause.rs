@@ -6,18 +6,18 @@ use serde_json::json;
 use crate::{
     chronicle::Chronicle,
     passes::Passes,
-    policy::{With, by_karpenter, by_placeholder},
-    pools::{is_deleting, large, name, pool},
+    policy::{With, by_placeholder, replacing_drifted},
+    pools::{is_deleting, large, name, pool, with_drift_budget},
     shell::Finish,
 };
 
 const RULES: &str = "groups: [{name: test, rules: [{alert: Outage, expr: vector(1), labels: {severity: critical}}]}]";
 const FIRING: &str = r#"ALERTS{severity="critical",alertstate="firing",alertname!~"Noderotation.*"}"#;
 const SILENT: &str = r#"ALERTS{severity="page",alertstate="firing"}"#;
-const POOLS: [&str; 3] = ["placeholder", "marks", "drift"];
+const POOLS: [&str; 2] = ["requested", "drift"];
 
 async fn pause_while(passes: &Passes, query: &str) {
-    let policies = [by_placeholder("placeholder"), by_karpenter("marks", 1), by_placeholder("drift").with("driftInWindows", true)];
+    let policies = [by_placeholder("requested"), replacing_drifted("drift")];
     passes.apply(&policies.map(|policy| policy.with("pauseWhile", query))).await;
 }
 
@@ -28,7 +28,7 @@ async fn assert_closed(passes: &Passes, gate: &str, words: &str) {
         let summary = pass.summary(name).to_string();
         assert!(summary.contains(&format!("no rotation can start ({gate})")) && summary.contains(words), "{summary}");
     }
-    let plan = passes.told_as_json("plan marks").await;
+    let plan = passes.told_as_json("plan requested").await;
     assert_eq!(plan["pools"][0]["gates"][0]["code"], gate);
     let status = passes.told_as_json("status").await;
     assert!(status["notes"].to_string().contains(words), "{status}");
@@ -39,21 +39,21 @@ async fn assert_closed(passes: &Passes, gate: &str, words: &str) {
 async fn nothing_starts_until_prometheus_answers_without_a_result() {
     let mut prometheus = Prometheus::alone(RULES).await.unwrap();
     let passes = Passes::quick().await.with(&["--prometheus", &prometheus.url(), "--log-format=json"]);
-    futures::future::join_all(POOLS.map(async |name| passes.launch(&pool(name), &large(name, 1)).await)).await;
+    futures::future::join_all(POOLS.map(async |name| passes.launch(&with_drift_budget(pool(name)), &large(name, 1)).await)).await;
     passes.wait_for("the alert fires", async || prometheus.query(FIRING).await.is_ok_and(|series| series.len() == 1)).await;
     let chronicle = Chronicle::begin(&passes.plane);
     pause_while(&passes, FIRING).await;
     passes.request("-l karpenter.sh/nodepool!=drift").await;
-    assert!(passes.says("plan marks").await.contains("pauseWhile was not evaluated"));
+    assert!(passes.says("plan requested").await.contains("pauseWhile was not evaluated"));
 
     assert_closed(&passes, "paused", "finds 1 series (Outage)").await;
-    passes.install(&pool("drift").expire_after("600h")).await;
+    passes.install(&with_drift_budget(pool("drift")).expire_after("600h")).await;
     passes.wait_for_karpenter().await;
-    assert_eq!(passes.count("PausedByQuery").await, 3);
+    assert_eq!(passes.count("PausedByQuery").await, 2);
 
     pause_while(&passes, "ALERTS{").await;
     assert_closed(&passes, "query-failed", "parse error").await;
-    assert_eq!(passes.count("QueryFailed").await, 3);
+    assert_eq!(passes.count("QueryFailed").await, 2);
     pause_while(&passes, "0").await;
     assert_closed(&passes, "query-failed", "it must select series").await;
 
@@ -66,7 +66,7 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     assert!(without_address.contains("no Prometheus address is configured"), "{without_address}");
     assert!(without_address.contains(r#"noderotation_needs_repair{nodepool="drift"} 1"#), "{without_address}");
     let history = chronicle.history().await;
-    assert_eq!(POOLS.map(|name| history.claims(name).len()), [1; 3]);
+    assert_eq!(POOLS.map(|name| history.claims(name).len()), [1; 2]);
 
     prometheus.restart().await.unwrap();
     let replaced = POOLS.map(|name| (name, json!({"success": 1})));

@@ -13,7 +13,7 @@ use crate::{
     admission::mutate,
     chronicle::{Chronicle, History, Version},
     passes::{LIMIT, Passes},
-    policy::{With, by_karpenter, once},
+    policy::{With, once},
     pools::pool,
 };
 
@@ -228,34 +228,6 @@ async fn tells(passes: &Passes) {
     assert!(told.iter().any(|told| told.contains(ZONE)), "{told:?}");
     let unready = passes.claims("unready").await;
     assert!(unready.iter().all(|claim| !claim["metadata"]["annotations"].to_string().contains("noderotation.io")), "{unready:#?}");
-}
-
-/// The same situations with `by: Karpenter`, except the one that needs a field which this mode forbids.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn marks_need_no_rule_of_ours_for_these_situations() {
-    let passes = Passes::quick().await;
-    let rows = ROWS.iter().filter(|row| ["choice", "label", "type", "slots", "slot", "port", "apart"].contains(&row.name));
-    // The oldest provider has only its own instance types, with 16 Pod slots for each cpu.
-    let place = |row: &Row, place: Place| match row.name {
-        "slots" => place.types(&["c-1x-amd64-linux", "c-2x-amd64-linux"]).pods(20, "20m"),
-        "slot" => place.types(&["c-2x-amd64-linux"]).pods(2, "100m").beside(|other| other.replicas(31).cpu("10m")),
-        "type" => place.types(&[INSTANCE_TYPE, "m-8x-amd64-linux"]).selects(TYPE, "m-8x-amd64-linux"),
-        _ => (row.place)(place, true),
-    };
-    let places: Vec<_> = rows.map(|row| (row, 0, place(row, Place::new(row.name, "places")))).collect();
-    let others = [Place::new("unready", "places"), Place::new("limited", "places").limits(2)];
-    let due = join_all(places.iter().map(|(.., place)| place).chain(&others).map(|place| place.fill(&passes.plane))).await.concat();
-    lose_the_node_class(&passes).await;
-    taint_new_nodes(&passes.plane, &["limited"]).await;
-    let chronicle = Chronicle::begin(&passes.plane);
-    passes.apply(&[by_karpenter("places", 1)]).await;
-    passes.request(&due.join(" ")).await;
-    passes.until("the taint is told", async || passes.count("StartupTaintUnlisted").await == 1).await;
-    passes.kubectl("delete deployment limited").await;
-    passes.until_totals(&places.iter().map(|(row, ..)| (row.name, json!({"success": 1}))).collect::<Vec<_>>()).await;
-    compare(&chronicle.history().await, &places);
-    assert_eq!(passes.told("RotationStarted", "unready").await, [""; 0]);
 }
 
 /// The NodePool is not Ready, as if its NodeClass had lost its subnets.

@@ -44,8 +44,9 @@ pub fn by_placeholder(name: &str) -> Value {
     policy(name).with("ageThreshold", "100h")
 }
 
-pub fn by_karpenter(name: &str, at_once: u32) -> Value {
-    by_placeholder(name).with("surge", json!({"by": "Karpenter", "atOnce": at_once, "readyTimeout": "3m", "provisioningEstimate": "20s"}))
+/// A policy under which only drifted nodes are due.
+pub fn replacing_drifted(name: &str) -> Value {
+    by_placeholder(name).with("replaceDrifted", true)
 }
 
 /// The same policy with a daily window of an hour, which ends at this time.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use control_plane::{ControlPlane, DELAY_ANNOTATION, Pool, Workload};
-use noderotation_core::api::keys;
+use noderotation_core::api::{budget, keys};
 use serde_json::{Value, json};
 
 use crate::{
@@ -15,6 +15,16 @@ use crate::{
 /// A pool that the policy of the same name selects.
 pub fn pool(name: &str) -> Pool {
     Pool::new(name).label("rotate", name).expire_after("720h").termination_grace_period("10m")
+}
+
+/// The NodePool disruption budget that keeps Karpenter from replacing drifted nodes.
+pub fn drift_budget() -> Value {
+    json!({"nodes": "0", "reasons": ["Drifted"]})
+}
+
+/// Gives a pool the disruption budgets of the README, and turns consolidation off.
+pub fn with_drift_budget(pool: Pool) -> Pool {
+    pool.spec("disruption", json!({"consolidateAfter": "Never", "budgets": [drift_budget(), {"nodes": "10%"}]}))
 }
 
 /// Limits a pool to on-demand nodes of these instance types, in one zone.
@@ -56,8 +66,7 @@ pub fn large(pool: &str, replicas: u32) -> Workload {
     Workload::new(pool, pool).cpu("5").replicas(replicas)
 }
 
-/// For tests that count the nodes that drift takes before a pass closes the budget. With KWOK, Karpenter replaces a node
-/// in ten seconds, and takes the next one if the machine is so busy that no pass has reacted by then.
+/// Makes each drain last 30 seconds. With KWOK, a node can otherwise be gone before the next pass.
 pub fn slow_to_stop(workload: Workload) -> Workload {
     workload.pod_annotation(DELAY_ANNOTATION, "30s")
 }
@@ -86,6 +95,15 @@ impl Passes {
     pub async fn claims(&self, pool: &str) -> Vec<Value> {
         let claims = self.plane.node_claims_of(pool).await.unwrap();
         claims.into_iter().map(|claim| serde_json::to_value(claim).unwrap()).collect()
+    }
+
+    /// Returns the NodePool's budgets, without the `reasons` that the CRD of Karpenter 1.16 fills in.
+    pub async fn budgets(&self, pool: &str) -> Value {
+        let mut budgets = self.pool(pool).await["spec"]["disruption"]["budgets"].take();
+        for entry in budgets.as_array_mut().into_iter().flatten().filter(|entry| budget::has_all_reasons(entry)) {
+            entry.as_object_mut().unwrap().remove("reasons");
+        }
+        budgets
     }
 
     /// The only NodeClaim of a pool.

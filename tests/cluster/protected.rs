@@ -9,7 +9,7 @@ use crate::{
     chronicle::Chronicle,
     delivery::kustomizations::{over, with_lines},
     passes::{NAMESPACE, Passes},
-    policy::{With, by_karpenter, by_placeholder},
+    policy::{With, by_placeholder},
     pools::{large, name},
     shell::Pass,
 };
@@ -60,8 +60,7 @@ async fn they_move_after_the_new_node_is_ready_and_their_successors_are_protecte
     join_all(all.iter().map(|name| launch(&passes, name))).await;
     let before = join_all(all.iter().map(async |name| (passes.only_claim(name).await, running_pod(&passes, name).await.unwrap()))).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    let policy = |name: &str| if name == "stateful" { by_karpenter(name, 2) } else { by_placeholder(name) };
-    join_all(all.iter().map(|name| passes.restart(policy(name)))).await;
+    join_all(all.iter().map(|name| passes.restart(by_placeholder(name)))).await;
 
     let are_held = async || passes.told("NodeHeld", "the API server rejects the removal").await.len() == moving.len();
     passes.until("without the role all are held", are_held).await;

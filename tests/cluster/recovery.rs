@@ -1,5 +1,4 @@
-//! Services during rotations on real Karpenter, by placeholder, by marks and by drift. `make verify` runs it on the
-//! oldest version, too.
+//! Services during rotations on real Karpenter. `make verify` runs it on the oldest version, too.
 
 use std::time::{Duration, Instant};
 
@@ -11,14 +10,14 @@ use crate::{
     admission::mutate,
     chronicle::Chronicle,
     passes::{LIMIT, Passes},
-    policy::{With, by_karpenter, by_placeholder},
-    pools::{large, pool, slow_to_stop},
+    policy::{With, by_placeholder, replacing_drifted},
+    pools::{large, pool, with_drift_budget},
 };
 
+/// What makes the nodes due.
 #[derive(Clone, Copy)]
 enum By {
-    Placeholder,
-    Marks,
+    Restart,
     Drift,
 }
 
@@ -30,16 +29,15 @@ struct Service {
     workload: Workload,
 }
 
-/// One for each way, with one Pod on each node.
-fn services(case: &str, nodes: u32) -> [Service; 3] {
-    [(By::Placeholder, "placeholder"), (By::Marks, "marks"), (By::Drift, "drift")].map(|(by, way)| {
-        let name = format!("{case}-{way}");
+/// One that is restarted with one slot, and one that drifts with four. Each has one Pod on each node.
+fn services(case: &str, nodes: u32) -> [Service; 2] {
+    [(By::Restart, "restart"), (By::Drift, "drift")].map(|(by, cause)| {
+        let name = format!("{case}-{cause}");
         let policy = match by {
-            By::Placeholder => by_placeholder(&name),
-            By::Marks => by_karpenter(&name, 4),
-            By::Drift => by_placeholder(&name).with("driftInWindows", true).with("surge.atOnce", 4),
+            By::Restart => by_placeholder(&name),
+            By::Drift => replacing_drifted(&name).with("surge.maxSurge", 4),
         };
-        Service { by, pool: pool(&name), policy, workload: large(&name, nodes).without_budget() }
+        Service { by, pool: with_drift_budget(pool(&name)), policy, workload: large(&name, nodes).without_budget() }
     })
 }
 
@@ -63,16 +61,10 @@ impl Service {
         passes.apply(std::slice::from_ref(&self.policy)).await;
     }
 
-    /// Karpenter's default budget would allow one node. Passes leave a list alone that somebody has changed before them.
-    async fn widen_budget(&self, passes: &Passes) {
-        let widen = json!([{"op": "replace", "path": "/spec/disruption/budgets/0/nodes", "value": "100%"}]);
-        passes.kubectl(&format!("patch nodepool {} --type=json --patch={widen}", self.name())).await;
-    }
-
     /// Makes every node due. Each call needs another lifetime.
     async fn renew(&self, passes: &Passes, lifetime: &str) {
         match self.by {
-            By::Placeholder | By::Marks => drop(passes.restart(self.policy.clone()).await),
+            By::Restart => drop(passes.restart(self.policy.clone()).await),
             By::Drift => passes.install(&self.pool.clone().expire_after(lifetime)).await,
         }
     }
@@ -80,7 +72,7 @@ impl Service {
     async fn is_renewed(&self, passes: &Passes, lifetime: &str) -> bool {
         let is_new = |claim: &Value| claim["spec"]["expireAfter"].as_str().unwrap().starts_with(lifetime);
         match self.by {
-            By::Placeholder | By::Marks => passes.is_restarted(self.name()).await,
+            By::Restart => passes.is_restarted(self.name()).await,
             By::Drift => passes.claims(self.name()).await.iter().all(is_new),
         }
     }
@@ -90,9 +82,6 @@ async fn start(pod_ready_delay: Duration, services: &[Service]) -> Passes {
     let passes = Passes::start(Options { pod_ready_delay, ..Options::default() }).await;
     join_all(services.iter().map(|service| service.launch(&passes))).await;
     passes.idle(1).await;
-    join_all(services.iter().map(|service| service.widen_budget(&passes))).await;
-    passes.idle(1).await;
-    assert_eq!(passes.told("DriftNotHeld", "").await, [""; 0]);
     passes
 }
 
@@ -149,8 +138,7 @@ async fn until_stopped(passes: &Passes, services: &[Service]) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_bad_ami_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
-    let [placeholder, marks, drift] = services("bad", 4).map(|service| service.settling("20s"));
-    let services = [placeholder, marks, Service { workload: slow_to_stop(drift.workload), ..drift }];
+    let services = services("bad", 4).map(|service| service.settling("20s"));
     let passes = start(Duration::ZERO, &services).await;
     spoil_new_pods(&passes).await;
     let chronicle = Chronicle::begin(&passes.plane);
@@ -160,7 +148,7 @@ async fn a_bad_ami_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
         let history = chronicle.history().await;
         services.each_ref().map(|service| history.ready_min(service.name()))
     };
-    assert_eq!(fewest_ready().await, [3; 3]);
+    assert_eq!(fewest_ready().await, [3; 2]);
     let metrics = passes.says("run --metrics-file -").await;
     for service in &services {
         let gauge = format!("noderotation_workloads_not_back{{nodepool=\"{}\"}} 1", service.name());
@@ -174,7 +162,7 @@ async fn a_bad_ami_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
     for service in &services {
         passes.plane.wait_for_pods(&service.workload).await.unwrap();
     }
-    assert_eq!(fewest_ready().await, [3; 3]);
+    assert_eq!(fewest_ready().await, [3; 2]);
     passes.assert_rights_sufficed();
 }
 
@@ -187,5 +175,5 @@ async fn drains_that_share_a_budget_do_not_queue_until_they_are_forced() {
     renew_all(&passes, &services, "600h").await;
     until_renewed(&passes, &services, "600h").await;
     let history = chronicle.history().await;
-    assert_eq!(services.each_ref().map(|service| history.ready_min(service.name())), [4; 3]);
+    assert_eq!(services.each_ref().map(|service| history.ready_min(service.name())), [4; 2]);
 }

@@ -18,9 +18,9 @@ use crate::{
         cronjob::impersonating,
         kustomizations::{over, with_lines},
     },
-    drift::tools::Tool,
+    deploy_tools::Tool,
     passes::{NAMESPACE, Passes},
-    policy::{With, by_karpenter, by_placeholder},
+    policy::{With, by_placeholder},
     pools::{name, pool},
     shell::{Finish, Pass, program},
 };
@@ -89,25 +89,19 @@ impl Gaps {
 #[ignore = "make verify"]
 async fn no_workload_that_opted_in_is_ever_without_a_ready_address() {
     let passes = start(Options { pod_ready_delay: Duration::from_secs(3), ..Options::default() }).await;
-    let mut workloads = Vec::new();
-    for name in ["placeholder", "marks"] {
-        passes.install(&pool(name).budget("100%")).await;
-        let budgeted = |index| single(&format!("{name}-budget-{index}"), name).cpu("5").max_unavailable(0);
-        let free = |index| single(&format!("{name}-free-{index}"), name);
-        let control = Workload::new(&format!("{name}-control"), name).cpu("500m").without_budget();
-        workloads.extend((0..3).map(budgeted).chain((0..2).map(free)).chain([control]));
-    }
+    passes.install(&pool("web")).await;
+    let budgeted = |index| single(&format!("budget-{index}"), "web").cpu("5").max_unavailable(0);
+    let free = |index| single(&format!("free-{index}"), "web");
+    let control = Workload::new("control", "web").cpu("500m").without_budget();
+    let workloads = Vec::from_iter((0..3).map(budgeted).chain((0..2).map(free)).chain([control]));
     join_all(workloads.iter().map(|workload| passes.deploy(workload))).await;
     let gaps = Gaps::watch(&passes, &workloads).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.restart(by_placeholder("placeholder")).await;
-    passes.restart(by_karpenter("marks", 3)).await;
-    let expected = ["placeholder", "marks"].map(|name| (name, json!({"success": 3})));
-    passes.until_totals(&expected).await;
+    passes.restart(by_placeholder("web")).await;
+    passes.until_totals(&[("web", json!({"success": 3}))]).await;
 
-    assert_eq!(gaps.end(), ["marks-control", "placeholder-control"]);
-    let history = chronicle.history().await;
-    assert_eq!(expected.map(|(name, _)| history.claims(name).len()), [6, 6]);
+    assert_eq!(gaps.end(), ["control"]);
+    assert_eq!(chronicle.history().await.claims("web").len(), 6);
     assert_eq!(passes.told("RolloutSkipped", "").await, [""; 0]);
     passes.assert_rights_sufficed();
 }

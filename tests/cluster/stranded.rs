@@ -11,7 +11,7 @@ use crate::{
     installed::deploy_stateful,
     passes::Passes,
     placement::volume,
-    policy::{With, by_karpenter, by_placeholder, with_chances},
+    policy::{by_placeholder, with_chances},
     pools::{is_deleting, pool},
     shell::{Finish, program},
     surge::benchmark::ZONES,
@@ -169,10 +169,9 @@ async fn a_job_a_custom_daemonset_and_a_label_that_an_agent_sets_hold_no_node() 
     assert_eq!(passes.count("NodeHeld").await, 0);
 }
 
-/// Each NodePool uses marks, which Karpenter refuses for a node with such a Pod.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_or_requested_but_not_at_its_last_chance() {
+async fn a_node_with_a_pinned_helper_is_replaced_if_it_is_annotated_or_requested_but_not_at_its_last_chance() {
     let passes = Passes::quick().await;
     let names = ["annotated", "requested", "last-chance"];
     for name in names {
@@ -183,10 +182,8 @@ async fn a_node_with_a_pinned_helper_gets_a_placeholder_if_it_is_annotated_or_re
         let helper = Workload::new(&format!("{name}-helper"), name).without_budget().pod_spec("nodeSelector", selector);
         passes.deploy(&if name == "annotated" { helper.pod_annotation(keys::MOVE, keys::BY_EVICTION) } else { helper }).await;
     }
-    let mut due = with_chances("last-chance", 2).with("surge.by", "Karpenter");
-    due["spec"]["surge"].as_object_mut().unwrap().remove("cooldownAfter");
-    passes.apply(&[by_karpenter("requested", 1), due]).await;
-    passes.restart(by_karpenter("annotated", 1)).await;
+    passes.apply(&[by_placeholder("requested"), with_chances("last-chance", 2)]).await;
+    passes.restart(by_placeholder("annotated")).await;
     passes.request(&passes.only_claim("requested").await).await;
 
     let is_replaced = async |name| passes.outcomes(name).await["success"].is_number();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use control_plane::{Options, Pool, Workload};
 use futures::future::join_all;
 use noderotation_core::api::keys;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     delivery::{blocks, root},
@@ -14,8 +14,8 @@ use crate::{
     ordinary::workloads::ZONES,
     passes::Passes,
     placement::volume,
-    policy::{With, by_placeholder, ending, minute_after},
-    pools::{name, pool},
+    policy::{With, by_placeholder, ending, minute_after, replacing_drifted},
+    pools::{name, pool, with_drift_budget},
     recovery::{are_new_pods_spoilt, spoil_new_pods_if},
     rollouts::{self, Gaps},
     shell::{Finish, PROGRAM, bash, program},
@@ -172,10 +172,6 @@ async fn pods_that_fail_on_the_successor_halt_the_move_and_each_way_out_works() 
     passes.until("each way has ended its halt", is_done).await;
 }
 
-fn in_windows(pool: &str) -> Value {
-    by_placeholder(pool).with("driftInWindows", true)
-}
-
 /// Retires NodePools by a taint, which makes their nodes drift.
 async fn retire(passes: &Passes, pools: &str) {
     let taint = json!({"spec": {"template": {"spec": {"taints": [{"key": "example.com/retired", "effect": "NoSchedule"}]}}}});
@@ -185,44 +181,45 @@ async fn retire(passes: &Passes, pools: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn two_tainted_nodepools_with_drift_in_windows_move_to_one_successor_by_placeholder() {
+async fn two_tainted_nodepools_move_to_one_successor() {
     let passes = Passes::quick().await;
     let pools = ["one", "two"];
     let launch = async |name: &str| {
-        install(&passes, &pool(name), name).await;
+        install(&passes, &with_drift_budget(pool(name)), name).await;
         let anywhere = json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": term(TEAM, "In", &[name])}]}});
         let workload = single(name, name).replicas(2).pod_spec("nodeSelector", json!({})).pod_spec("affinity", anywhere);
         passes.deploy(&workload).await;
     };
     join_all(pools.map(launch)).await;
-    install(&passes, &pool("merged"), "all").await;
+    install(&passes, &with_drift_budget(pool("merged")), "all").await;
     passes.kubectl(&format!("annotate nodepools one two {}=merged", keys::SUCCESSOR)).await;
-    passes.apply(&["one", "two", "merged"].map(in_windows)).await;
+    passes.apply(&["one", "two", "merged"].map(replacing_drifted)).await;
     passes.idle(2).await;
     retire(&passes, "one two").await;
 
     passes.until_totals(&pools.map(|pool| (pool, json!({"success": 2})))).await;
     assert_eq!(nodes(&passes, "merged").await, 4);
-    assert_eq!((passes.told("RotationCompleted", "Karpenter replaced it").await, passes.count("DriftBudgetMissing").await), (vec![], 0));
+    assert_eq!(passes.count("DriftBudgetMissing").await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn without_a_successor_no_screen_says_that_a_node_stays_which_drifts_to_another_nodepool() {
+async fn a_node_of_a_tainted_nodepool_is_said_to_expire_until_that_has_a_successor() {
     let passes = Passes::quick().await;
-    install(&passes, &pool("old"), "shop").await;
+    install(&passes, &with_drift_budget(pool("old")), "shop").await;
     passes.deploy(&single("api", "shop")).await;
-    passes.apply(&[ending(in_windows("old"), minute_after(10 * 3600))]).await;
+    passes.apply(&[ending(replacing_drifted("old"), minute_after(10 * 3600)), replacing_drifted("new")]).await;
     passes.idle(2).await;
     retire(&passes, "old").await;
     assert_says(program(&passes.plane.kubeconfig(), "plan"), &["Karpenter will expire 1 of 1", keys::SUCCESSOR]).await;
 
-    install(&passes, &pool("new"), "shop").await;
+    install(&passes, &with_drift_budget(pool("new")), "shop").await;
+    passes.kubectl(&format!("annotate nodepool old {}=new", keys::SUCCESSOR)).await;
     for command in ["status", "plan", "plan old", "nodes", "open old --for 1h --yes"] {
         let screen = program(&passes.plane.kubeconfig(), command).finish().await.said();
         let lies = ["Karpenter will expire", "node will expire on", "expires", "No node will be replaced"];
         assert!(!lies.iter().any(|lie| screen.contains(lie)), "{command}: {screen}");
     }
-    passes.until("the node has drifted away", async || nodes(&passes, "old").await == 0).await;
+    passes.until("the node is replaced", async || nodes(&passes, "old").await == 0).await;
     assert_eq!(nodes(&passes, "new").await, 1);
 }

@@ -10,10 +10,9 @@ use crate::{
     chronicle::Chronicle,
     halts::set_ready,
     passes::Passes,
-    policy::{With, by_karpenter, by_placeholder},
-    pools::{large, pool, slow_to_stop},
+    policy::{With, by_placeholder},
+    pools::{large, pool},
     recovery::spoil_new_pods_if,
-    surge::benchmark::slow_nodes,
 };
 
 /// Pods start more slowly than nodes.
@@ -54,14 +53,18 @@ pub fn agent(pool: &str) -> Value {
 #[ignore = "make verify"]
 async fn two_healthy_replicas_are_never_drained_together() {
     let passes = start().await;
-    futures::join!(launch_pair(&passes), launch(&passes, "marked", 2));
-    passes.skip_the_first_node("marked").await;
+    futures::join!(launch_pair(&passes), launch(&passes, "parallel", 2));
+    passes.skip_the_first_node("parallel").await;
     let chronicle = Chronicle::begin(&passes.plane);
-    join_all([by_placeholder("east"), by_placeholder("west"), by_karpenter("marked", 2)].map(|policy| passes.restart(policy))).await;
-    let are_restarted = async || join_all(["east", "west", "marked"].map(|pool| passes.is_restarted(pool))).await == [true; 3];
+    join_all(
+        [by_placeholder("east"), by_placeholder("west"), by_placeholder("parallel").with("surge.maxSurge", 2)]
+            .map(|policy| passes.restart(policy)),
+    )
+    .await;
+    let are_restarted = async || join_all(["east", "west", "parallel"].map(|pool| passes.is_restarted(pool))).await == [true; 3];
     passes.until("all nodes are replaced", are_restarted).await;
     let history = chronicle.history().await;
-    assert_eq!(["pair", "marked"].map(|workload| history.ready_min(workload)), [1, 1]);
+    assert_eq!(["pair", "parallel"].map(|workload| history.ready_min(workload)), [1, 1]);
     assert_eq!((passes.count("NodeHeld").await, passes.count("RotationFailed").await), (0, 0));
     passes.assert_rights_sufficed();
 }
@@ -132,47 +135,15 @@ async fn a_node_is_launched_if_the_daemon_set_fails_on_the_empty_node_that_has_r
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_daemon_set_that_fails_on_the_new_ami_closes_the_budget_for_drift() {
-    let passes = Passes::quick().await;
-    passes.apply(&[agent("web")]).await;
-    passes.launch(&pool("web"), &slow_to_stop(large("web", 4).without_budget())).await;
-    passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web").await;
-    passes.apply(&[by_placeholder("web").with("driftInWindows", true).with("surge.settleTimeout", "20s")]).await;
-    passes.idle(2).await;
-    // Before Karpenter 1.2, no pass sees the launch. The boot outlasts three cadences, and the last renewal of the budget.
-    slow_nodes(&passes, 75).await;
-    spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['agent', 'probe']").await;
-    passes.install(&pool("web").expire_after("600h")).await;
-    for _ in 0..7 {
-        passes.wait_for_karpenter().await;
-    }
-    let agent = passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await;
-    assert_eq!((&agent["status"]["numberReady"], passes.told("NewNodesBad", "DaemonSet default/web").await.is_empty()), (&json!(3), false));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_ami_is_noticed_at_the_first_node() {
     let passes = Passes::quick().await;
-    let pools = ["placed", "marked"];
-    passes.apply(&pools.map(agent)).await;
-    join_all(pools.map(|pool| launch(&passes, pool, 3))).await;
-    for pool in pools {
-        passes.kubectl(&format!("wait --for=jsonpath={{.status.numberReady}}=3 daemonset/{pool}")).await;
-    }
-    spoil_new_pods_if(
-        &passes,
-        "has(object.metadata.labels) && 'app' in object.metadata.labels && object.metadata.labels.app in ['agent', 'probe']",
-    )
-    .await;
-    let placed = by_placeholder("placed").with("surge.readyTimeout", "40s").with("surge.failurePause", "1h");
-    join_all([placed, by_karpenter("marked", 3).with("surge.settleTimeout", "20s")].map(|policy| passes.restart(policy))).await;
+    passes.apply(&[agent("web")]).await;
+    launch(&passes, "web", 3).await;
+    passes.kubectl("wait --for=jsonpath={.status.numberReady}=3 daemonset/web").await;
+    spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['agent', 'probe']").await;
+    passes.restart(by_placeholder("web").with("surge.readyTimeout", "40s").with("surge.failurePause", "1h")).await;
 
-    let is_told = async |reason, pool| !passes.told(reason, &format!("DaemonSet default/{pool}")).await.is_empty();
-    passes.until("both are told", async || is_told("RotationFailed", "placed").await && is_told("NewNodesBad", "marked").await).await;
+    passes.until("it is told", async || !passes.told("RotationFailed", "DaemonSet default/web").await.is_empty()).await;
     passes.wait_for_karpenter().await;
-    let ready = async |pool| {
-        passes.plane.read(&format!("/apis/apps/v1/namespaces/default/daemonsets/{pool}")).await.unwrap()["status"]["numberReady"].clone()
-    };
-    assert_eq!(join_all(pools.map(ready)).await, [3, 2]);
+    assert_eq!(passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await["status"]["numberReady"], 3);
 }

@@ -12,7 +12,6 @@ use noderotation_core::{
     api::{keys, time::later},
     effect::{Verdict, apply},
     rotation::{context::Config, step::Planned},
-    stored::marks,
     testing::fleet::{Fleet, Object, config, now},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -226,7 +225,7 @@ fn between(store: &mut Store, random: &mut StdRng) {
         let mut object = store.objects[&path].clone();
         if path.starts_with(NODECLAIMS) && !object["metadata"]["deletionTimestamp"].is_null() && random.random_bool(0.6) {
             store.objects.remove(&path);
-        } else if path.starts_with(NODECLAIMS) && object["metadata"]["annotations"][keys::HASH] == marks::HASH {
+        } else if path.starts_with(NODECLAIMS) && object["metadata"]["annotations"][keys::HASH] == generate::MARK {
             store.put(&path, generate::replaced_in_part(random, Object(object), noderotation_core::testing::fleet::now() - now).0);
         } else if path.contains("/pods/noderotation-surge-") && object["spec"].is_object() && random.random_bool(0.7) {
             let host = ["node-b", "node-a", "node-c", "node-x"][random.random_range(0..4)];

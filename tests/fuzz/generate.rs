@@ -4,7 +4,6 @@ use chrono::TimeDelta;
 use noderotation_core::{
     api::{karpenter::DRIFTED, keys},
     effect::{Kind, Target},
-    stored::marks,
     testing::fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
 };
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
@@ -14,6 +13,8 @@ use super::broken;
 use crate::kube::{resource, resource::POLICIES};
 
 const HASH: &str = "1234567890";
+/// The hash with which earlier versions made a NodeClaim drift.
+pub const MARK: &str = "noderotation";
 
 pub struct Cluster {
     /// By their paths.
@@ -22,14 +23,19 @@ pub struct Cluster {
 }
 
 pub fn cluster(random: &mut StdRng) -> Cluster {
-    let uses_drift = random.random_bool(0.4);
-    let fleet = if uses_drift && random.random_bool(0.7) { marked(random) } else { begin(random) };
+    let is_upgraded = random.random_bool(0.25);
+    let fleet = if is_upgraded && random.random_bool(0.7) { left_by_earlier_version(random) } else { begin(random) };
     let mut fleet = richer(random, fleet);
-    if uses_drift {
+    if is_upgraded || random.random_bool(0.2) {
         fleet = with_drift(random, fleet);
     }
-    if !uses_drift && random.random_bool(0.4) {
+    if is_upgraded {
+        fleet = with_deprecated_fields(random, fleet);
+    } else if random.random_bool(0.4) {
         fleet = with_slots(random, fleet);
+    }
+    if !is_upgraded && random.random_bool(0.15) {
+        fleet = with_slow_drain(random, fleet);
     }
     pods(random, &mut fleet);
     if random.random_bool(0.3) {
@@ -44,6 +50,9 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
     if random.random_bool(0.15) {
         fleet = with_successor(random, fleet);
     }
+    if random.random_bool(0.3) {
+        fleet = with_weights(random, fleet);
+    }
     let mut objects = paths(&fleet);
     objects.extend(budgets(random));
     let breaks = [0, 0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
@@ -54,16 +63,41 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
     Cluster { objects, is_broken: breaks > 0 }
 }
 
-/// Names a successor, which may be unusable. The new node of a rotation may be one of its nodes.
+/// Names a successor, which may be unusable.
 fn with_successor(random: &mut StdRng, fleet: Fleet) -> Fleet {
     let name = ["next", "next", "next", "web", "missing"].choose(random).copied().unwrap_or_default();
-    let mut fleet = fleet.pool("next", |pool| pool).note(keys::SUCCESSOR, name);
+    maybe_launched_in(random, fleet.pool("next", |pool| pool).note(keys::SUCCESSOR, name), "next")
+}
+
+/// Adds a NodePool with a higher or a lower weight, and with the same NodeClass or another. `web` may be full.
+fn with_weights(random: &mut StdRng, fleet: Fleet) -> Fleet {
+    let weighted = |weight: u32, class: &str| {
+        let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": class});
+        json!({"spec": {"weight": weight, "template": {"spec": {"nodeClassRef": class}}}})
+    };
+    let of_sibling = weighted([1, 50][random.random_range(0..2)], if random.random_bool(0.7) { "default" } else { "other" });
+    let mut fleet = fleet.patch(Kind::NodePool, "web", weighted(10, "default"));
+    fleet = fleet.pool("sibling", |pool| Object(merged(pool.0, &of_sibling)));
+    if random.random_bool(0.4) {
+        fleet = fleet.limits(json!({"cpu": "8"}), json!({"cpu": "8"}));
+    }
+    maybe_launched_in(random, fleet, "sibling")
+}
+
+/// Mostly moves the new node of a rotation to this NodePool.
+fn maybe_launched_in(random: &mut StdRng, mut fleet: Fleet, pool: &str) -> Fleet {
     if random.random_bool(0.7) {
         for key in [(Kind::NodeClaim, "b".to_owned()), (Kind::Node, "node-b".to_owned())] {
-            fleet.objects.entry(key).and_modify(|object| object.0["metadata"]["labels"][keys::NODEPOOL_LABEL] = json!("next"));
+            fleet.objects.entry(key).and_modify(|object| object.0["metadata"]["labels"][keys::NODEPOOL_LABEL] = json!(pool));
         }
     }
     fleet
+}
+
+/// Adds a drain that has released its slot, and may have finished.
+fn with_slow_drain(random: &mut StdRng, fleet: Fleet) -> Fleet {
+    let fleet = fleet.with_slow_drain("slow", mins(random.random_range(25..300)));
+    if random.random_bool(0.3) { fleet.without(Kind::NodeClaim, "slow") } else { fleet }
 }
 
 /// The objects of a fleet, by their paths.
@@ -151,20 +185,39 @@ fn with_slots(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
     fleet.note(keys::FURTHER_ROTATIONS, json!(further).to_string())
 }
 
-/// A replacement of `a` by Karpenter in any state. The NodePool may have lost its record.
-fn marked(random: &mut StdRng) -> Fleet {
-    if random.random_bool(0.3) {
-        return due();
-    }
+/// An earlier version has marked `a`, and may have launched and protected a node for it. The NodePool may have lost its records.
+fn left_by_earlier_version(random: &mut StdRng) -> Fleet {
     let since = mins(random.random_range(1..25));
-    let mark = |claim: Object| claim.note(keys::HASH, marks::HASH).note(keys::HASH_WAS, format!("v3/{HASH}"));
+    let mark = |claim: Object| claim.note(keys::HASH, MARK).note("noderotation.io/hash-was", format!("v3/{HASH}"));
     let taint = json!({"spec": {"taints": [{"key": keys::DUE, "value": "true", "effect": "PreferNoSchedule"}]}});
-    let fleet = due()
+    let mut fleet = due()
         .old_claim(|claim| replaced_in_part(random, mark(claim), mins(1)))
         .change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"))
         .patch(Kind::Node, "node-a", taint);
-    let record = json!({"claims": {"a": {"uid": "uid-a", "due": "age", "at": ago(since), "deadline": ago(days(-8))}}, "tainted": true});
-    if random.random_bool(0.8) { fleet.note(keys::MARKS, record.to_string()) } else { fleet }
+    let is_prelaunched = random.random_bool(0.4);
+    if is_prelaunched {
+        fleet = fleet.placeholder("a", |pod| pod.on("node-b").phase("Running")).host("b", |claim| claim);
+        fleet = fleet.change(Kind::Node, "node-b", |node| node.frozen("a"));
+    }
+    if random.random_bool(0.2) {
+        return fleet;
+    }
+    let mark = json!({"uid": "uid-a", "due": "age", "at": ago(since), "deadline": ago(days(-8)), "ordered": is_prelaunched});
+    fleet.note(keys::MARKS, json!({"claims": {"a": mark}, "tainted": true}).to_string()).moved("web", "protected", json!(["a"]))
+}
+
+/// Sets the deprecated fields of the policy, and may add the disruption budget that an earlier version wrote for them.
+fn with_deprecated_fields(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
+    if let Some(policy) = fleet.policies.get_mut("weekly") {
+        policy["spec"]["surge"]["by"] = json!(["Placeholder", "Karpenter", "Karpenter"].choose(random));
+        policy["spec"]["surge"]["atOnce"] = json!([json!(1), json!(3), json!("50%")].choose(random));
+        policy["spec"]["driftInWindows"] = json!(random.random_bool(0.5));
+    }
+    let ours = json!({"nodes": (["0", "3"].choose(random)), "reasons": [DRIFTED], "schedule": "* * * * *", "duration": "7997h37m0s"});
+    if random.random_bool(0.5) {
+        fleet = fleet.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": [{"nodes": "10%"}, ours]}}}));
+    }
+    if random.random_bool(0.3) { fleet.note(keys::DRIFT_BUDGETS, json!([ours]).to_string()) } else { fleet }
 }
 
 /// A marked NodeClaim that Karpenter has ignored, found drifted, begun to replace, or deleted so long ago.
@@ -179,21 +232,17 @@ pub fn replaced_in_part(random: &mut StdRng, mut claim: Object, since: TimeDelta
     if steps == 3 && claim.0["metadata"]["deletionTimestamp"].is_null() { claim.deleting(since) } else { claim }
 }
 
-/// Lets Karpenter replace nodes, for marks or for drift, and adds the things that hinder it.
+/// Lets nodes drift, mostly with `replaceDrifted`, and adds the things that hinder their replacement.
 fn with_drift(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
     if let Some(policy) = fleet.policies.get_mut("weekly") {
-        let holds_drift = random.random_bool(0.4);
-        let by = if holds_drift && random.random_bool(0.5) { "Placeholder" } else { "Karpenter" };
-        let at_once = [json!(1), json!(3), json!("50%")].choose(random).cloned();
-        policy["spec"]["surge"] = json!({"by": by, "atOnce": at_once});
-        let setting = if by == "Placeholder" && random.random_bool(0.5) { "replaceDrifted" } else { "driftInWindows" };
-        policy["spec"][setting] = json!(holds_drift);
+        policy["spec"]["replaceDrifted"] = json!(random.random_bool(0.7));
     }
     for ((kind, _), object) in &mut fleet.objects {
         let taken = Object(object.0.take());
         *object = match kind {
             Kind::NodePool => bounded(random, hashed(taken)),
             Kind::NodeClaim if random.random_bool(0.2) => hashed(taken).spec("terminationGracePeriod", Value::Null),
+            Kind::NodeClaim if random.random_bool(0.3) => hashed(taken).drifted_since(hours(1)),
             Kind::NodeClaim => hashed(taken),
             Kind::Node if random.random_bool(0.1) => taken.condition("Ready", "Unknown"),
             Kind::Node | Kind::Pod | Kind::Deployment => taken,
@@ -217,7 +266,7 @@ fn bounded(random: &mut StdRng, mut pool: Object) -> Object {
     pool
 }
 
-/// Adds pools, NodeClaims, policies, and the marks of operators.
+/// Adds pools, NodeClaims, policies, and the annotations of operators.
 fn richer(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
     for name in ["d", "e", "f"] {
         if random.random_bool(0.5) {

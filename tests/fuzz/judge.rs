@@ -5,7 +5,7 @@ use control_plane::memory::{Store, Write};
 use noderotation_core::{
     api::{keys, meta::Meta, time::parse_annotation},
     rotation::surge::pod::surge_for_label,
-    stored::{anchors::Anchor, marks},
+    stored::anchors::Anchor,
 };
 use serde_json::{Map, Value};
 
@@ -69,16 +69,13 @@ fn annotations(write: &Write<'_>, kind: &str, besides: &[&str]) -> Ruling {
     for (key, value) in write.body["metadata"]["annotations"].as_object().into_iter().flatten() {
         must(value.is_string() || value.is_null(), "an annotation that is no text")?;
         let ours = keys::ANNOTATIONS.iter().any(|of| of.key == key && of.on.split(", ").any(|on| on == kind));
-        let ours = ours || (kind == "NodeClaim" && key == keys::HASH);
         must(ours && !besides.contains(&key.as_str()), &format!("the annotation {key} is not ours to write on a {kind}"))?;
     }
     Ok(())
 }
 
 fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
-    only(write.body, &["metadata", "spec"])?;
-    only(&write.body["spec"], &["disruption"])?;
-    only(&write.body["spec"]["disruption"], &["budgets"])?;
+    only(write.body, &["metadata"])?;
     annotations(write, "NodePool", &[keys::FREEZE, keys::SUCCESSOR])?;
     let pool = stored(store, write)?;
     let mut after = pool.clone();
@@ -125,16 +122,11 @@ fn claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     if write.dry_run {
         return Ok(());
     }
-    if write.body["metadata"]["annotations"][keys::HASH] == marks::HASH {
-        must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a mark on a claim that is being deleted")?;
-        return must(is_recorded(store, name), "a mark without a record");
-    }
     if write.body["metadata"]["annotations"].get(keys::ORIGINAL_CAPACITY_TYPE).is_some() {
         return only(&write.body["metadata"]["annotations"], &[keys::ORIGINAL_CAPACITY_TYPE]);
     }
-    let ours =
-        [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY, keys::HASH_WAS].iter().any(|key| note(claim, key).is_some());
-    must(ours || is_recorded(store, name) || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
+    let ours = [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY].iter().any(|key| note(claim, key).is_some());
+    must(ours || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
     let begins = write.body["metadata"]["annotations"][keys::STATE] == "pending";
     must(!begins || anchor_of(store, name).is_some(), "an attempt without an anchor")
 }
@@ -232,8 +224,7 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
             own || is_of_pool(node) || of_kind(store, "nodeclaims").any(|claim| claim["status"]["nodeName"] == *name && is_of_pool(claim))
         })
     };
-    let is_in_a_record = new(keys::SURGE_FOR).and_then(Value::as_str).is_some_and(|claim| may_protect_a_node(store, claim));
-    must(marked || anchored(node) || is_in_a_record, "a write on a Node that no rotation is about")
+    must(marked || anchored(node), "a write on a Node that no rotation is about")
 }
 
 fn taint(write: &Write<'_>) -> Ruling {
@@ -262,7 +253,7 @@ fn create(store: &Store, write: &Write<'_>) -> Ruling {
     let requests = &write.body["spec"]["containers"][0]["resources"]["requests"];
     let is_whole = |value: &Value| value.as_str().is_some_and(|text| !text.starts_with('-'));
     must(requests.as_object().is_none_or(|requests| requests.values().all(is_whole)), "a negative request")?;
-    must(write.dry_run || anchor_of(store, claim).is_some() || is_recorded(store, claim), "a placeholder of no rotation")
+    must(write.dry_run || anchor_of(store, claim).is_some(), "a placeholder of no rotation")
 }
 
 fn delete_pod(store: &Store, write: &Write<'_>) -> Ruling {
@@ -306,21 +297,6 @@ fn allows_several(store: &Store) -> bool {
     surges.any(|surge| !surge["maxSurge"].is_null() || surge["by"] == "Karpenter")
 }
 
-/// Whether the record of a pool names this NodeClaim as one that Karpenter replaces.
-fn is_recorded(store: &Store, claim: &str) -> bool {
-    let mut records = of_kind(store, "nodepools").filter_map(|pool| serde_json::from_str::<Value>(note(pool, keys::MARKS)?).ok());
-    records.any(|record| record["claims"].get(claim).is_some())
-}
-
-/// Whether a record has a placeholder for this NodeClaim's mark, or keeps its drifted node from Karpenter.
-fn may_protect_a_node(store: &Store, claim: &str) -> bool {
-    let record = |pool: &Value, key| note(pool, key).and_then(|text| serde_json::from_str::<Value>(text).ok()).unwrap_or_default();
-    of_kind(store, "nodepools").any(|pool| {
-        let is_kept = record(pool, keys::MOVED)["protected"].as_array().is_some_and(|names| names.iter().any(|name| name == claim));
-        is_kept || record(pool, keys::MARKS)["claims"][claim]["ordered"] == true
-    })
-}
-
 /// The pool that names this NodeClaim as being replaced.
 fn anchor_of<'a>(store: &'a Store, claim: &str) -> Option<&'a Value> {
     anchors(store).find(|(_, of)| *of == claim).map(|(pool, _)| pool)
@@ -344,10 +320,14 @@ fn wrong_writes_are_found() {
     let note = |key: &str, value: Option<&str>| json!({"metadata": {"annotations": {key: value}}});
     refuses(fleet(), "web", note(keys::ACTIVE_ROTATION, Some("a")), "a start of a claim that isn't there");
     refuses(due().anchored("c"), "web", note(keys::ACTIVE_ROTATION, Some("a")), "a second anchor");
-    refuses(due(), "a", note(keys::HASH, Some(marks::HASH)), "a mark without a record");
+    for (object, kind) in [("a", "NodeClaim"), ("web", "NodePool")] {
+        for key in [keys::HASH, keys::HASH_VERSION] {
+            refuses(due().anchored("a"), object, note(key, Some("1")), &format!("the annotation {key} is not ours to write on a {kind}"));
+        }
+    }
     refuses(due(), "node-a", json!({"spec": {"taints": [{"key": "other"}]}}), "a taint of others is changed");
     refuses(due(), "web", note(keys::FREEZE, None), "the annotation noderotation.io/freeze is not ours to write on a NodePool");
-    refuses(due(), "web", json!({"spec": {"limits": null}}), "fields that are not ours: [\"limits\"]");
+    refuses(due(), "web", json!({"spec": {"disruption": {"budgets": []}}}), "fields that are not ours: [\"spec\"]");
 
     let (begun, delete) = (|| fleet().awaiting(mins(5)).claim("c", |claim| claim), |uid| json!({"preconditions": {"uid": uid}}));
     refuses(begun(), "c", note(keys::STATE, Some("pending")), "a write on a claim that no rotation is about");
@@ -358,6 +338,9 @@ fn wrong_writes_are_found() {
 
     let freeze = Object(json!({})).frozen("a").0;
     refuses(due(), "node-a", freeze.clone(), "a write on a Node that no rotation is about");
+    let other_class = json!({"spec": {"weight": 50, "template": {"spec": {"nodeClassRef": {"name": "other"}}}}});
+    let apart = due().anchored("a").other_pool("apart", mins(1)).patch(Kind::NodePool, "apart", other_class);
+    refuses(apart, "node-apart", freeze.clone(), "a write on a Node that no rotation is about");
     for (body, why) in [
         (freeze, "the operator's do-not-disrupt is lost"),
         (note(keys::DO_NOT_DISRUPT, None), "an operator's do-not-disrupt is changed"),

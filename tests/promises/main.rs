@@ -12,3 +12,4 @@ mod recorded;
 mod server;
 mod stored;
 mod surface;
+mod upgrade;

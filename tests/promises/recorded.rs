@@ -48,9 +48,13 @@ pub const OVERRIDES: &str = "2848624e";
 /// It has two waits for Jobs, of which one has finished, a due node behind the other, and an overridden local volume.
 pub const WAITS: &str = "51200d20";
 
+/// The last version with marks. It has a mark in flight, prelaunches, an open and a closed drift budget, a protected drifted
+/// Node, a slow drain without a slot, a halt with failing nodes, and a move to a successor.
+pub const MARKS: &str = "31355279";
+
 /// All versions after those of [`VERSIONS`].
-pub const LATER_VERSIONS: [&str; 11] =
-    [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED, OVERRIDES, WAITS];
+pub const LATER_VERSIONS: [&str; 12] =
+    [LATER, PARALLEL, CANARY, WATCHES, VERDICTS, POSTPONED, PROBLEMS, FAILED_ROLLOUTS, EXCUSED, OVERRIDES, WAITS, MARKS];
 
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()

@@ -5,17 +5,20 @@ use noderotation::clock::wall;
 use noderotation_core::api::time::to_annotation;
 use serde_json::{Value, json};
 
-use crate::recorded::{
-    CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, OVERRIDES, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS, VERSIONS,
-    WAITS, WATCHES, file, pool,
+use crate::{
+    recorded::{
+        CANARY, EXCUSED, FAILED_ROLLOUTS, LATER, LATER_VERSIONS, LEASE, OVERRIDES, PARALLEL, POSTPONED, PROBLEMS, Recorded, VERDICTS,
+        VERSIONS, WAITS, WATCHES, file, pool,
+    },
+    surface,
 };
 
 /// The object of this pool in a list.
-fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
+pub fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
     list.as_array().unwrap().iter().find(|one| one["pool"] == pool || one["name"] == pool).unwrap_or(&Value::Null)
 }
 
-fn reports_unreadable(log: &str) -> bool {
+pub fn reports_unreadable(log: &str) -> bool {
     ["can't be read", "failed to read", "failed to parse"].iter().any(|words| log.contains(words))
 }
 
@@ -65,13 +68,12 @@ fn rotations_go_on_to_their_end_and_leave_no_mark() {
 }
 
 #[test]
-fn marks_moved_workloads_rollouts_histories_and_a_one_off_window_are_taken_up() {
+fn a_mark_is_dropped_and_moved_workloads_rollouts_histories_and_a_one_off_window_are_taken_up() {
     let cluster = Recorded::now(LATER);
     let log = cluster.ok("run --rollouts").log;
     assert!(!reports_unreadable(&log) && !cluster.drains("rolling"), "{log}");
     let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
-    let flights = ["marked", "rolling"].map(|pool| &of(&status["inFlight"], pool)["by"]);
-    assert_eq!(flights, ["Karpenter", "Placeholder"], "{status:#}");
+    assert!(!cluster.annotation(&pool("marked"), "marks").unwrap_or_default().contains("marked-"), "{log}");
     assert!(of(&status["inFlight"], "rolling")["waitingFor"].as_str().unwrap().contains("default/rolling"), "{status:#}");
     assert!(status["notes"].to_string().contains("A one-off window is open"), "{status:#}");
     assert_eq!(of(&status["rollouts"], "moved")["done"], 1, "{status:#}");
@@ -265,18 +267,14 @@ fn an_attempt_waits_for_two_outages_until_their_pods_are_ready() {
 }
 
 #[test]
-fn an_open_drift_budget_stays_open_until_a_freeze_and_the_users_budget_is_kept() {
+fn an_open_drift_budget_is_left_unchanged_and_status_prints_the_list_to_replace_it() {
     for version in [FAILED_ROLLOUTS, EXCUSED] {
         let cluster = Recorded::now(version);
-        let allowed_after_pass = || {
-            cluster.ok("run --rollouts");
-            let budgets = cluster.server().get(&pool("drift")).unwrap()["spec"]["disruption"]["budgets"].clone();
-            Vec::from_iter(budgets.as_array().unwrap().iter().map(|budget| budget["nodes"].clone()))
-        };
-        // The last entry closes it if passes stop.
-        assert_eq!(allowed_after_pass(), ["10%", "1", "0"]);
-        cluster.annotate(&pool("drift"), "freeze", Some("2999-01-01T00:00:00Z"));
-        assert_eq!(allowed_after_pass(), ["10%", "0"]);
+        let spec = || cluster.server().get(&pool("drift")).unwrap()["spec"].take();
+        let before = spec();
+        cluster.ok("run --rollouts");
+        assert_eq!(spec(), before);
+        cluster.ok("status drift --rollouts").prints(r#"{"budgets":[{"nodes":"0","reasons":["Drifted"]},{"nodes":"10%"}]}"#);
     }
 }
 
@@ -356,9 +354,12 @@ fn the_override_of_a_local_volume_is_kept_and_shown() {
 
 #[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
+    let removed = surface::removed();
+    let is_removed = |line: &str| line.split([' ', '{']).any(|word| removed.values().any(|name| name == word));
     for version in VERSIONS.into_iter().chain(LATER_VERSIONS) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
-        for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
+        let pushed = file(&format!("stored/{version}.prom"));
+        for line in pushed.lines().filter(|line| !line.contains("HELP") && !line.contains("version=") && !is_removed(line)) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");
             let kept = if is_durable { format!("{line}\n") } else { format!("{} ", line.rsplit_once(' ').unwrap().0) };
             assert!(now.contains(&kept), "{version}: {line}");

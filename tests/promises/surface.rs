@@ -1,7 +1,12 @@
 //! `surface.txt` has a line for each thing that people may rely on, and only grows. Before a release,
 //! `UPDATE_SURFACE=1 cargo test --test promises surface` appends the new things; `make verify` fails without them.
+//! `removed.txt` repeats the lines that a breaking change has removed, each below the name that the changelog has for it.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
 
 use clap::CommandFactory;
 use noderotation::{
@@ -22,10 +27,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::recorded::{LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
+use crate::recorded::{FAILED_ROLLOUTS, LATER_VERSIONS, LEASE, PROBLEMS, Recorded, VERSIONS, file, pool};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
-const RELEASED: (usize, &str) = (1747, "014d92b397fb1916b1690bf028c1711ec855b9eb15eb4839a012a86edb765e38");
+const RELEASED: (usize, &str) = (1770, "9d2f46054ba149e801786176d21aaee894ce7410bcbe7d86c32375c561788b78");
 
 type Lines = BTreeSet<String>;
 
@@ -33,6 +38,21 @@ type Lines = BTreeSet<String>;
 fn no_released_line_is_changed_or_removed() {
     let released: String = file("surface.txt").split_inclusive('\n').take(RELEASED.0).collect();
     assert_eq!(hex::encode(Sha256::digest(released)), RELEASED.1, "put the line back, and keep what it names");
+}
+
+/// Returns the lines that no longer hold, each with its name in the changelog.
+pub fn removed() -> BTreeMap<String, String> {
+    let text = file("removed.txt");
+    let groups = text.split("\n\n").map(|group| group.split_once(":\n").unwrap());
+    groups.flat_map(|(name, lines)| lines.lines().map(|line| (line.trim_start().to_owned(), name.to_owned()))).collect()
+}
+
+#[test]
+fn the_changelog_names_each_removed_line() {
+    let changelog = fs::read_to_string("CHANGELOG.md").unwrap();
+    let is_named = |name: &str| ['`', '"'].iter().any(|quote| changelog.contains(&format!("{quote}{name}{quote}")));
+    let unnamed = removed().into_iter().filter(|(line, name)| !line.contains(name) || !is_named(name));
+    assert_eq!(Vec::from_iter(unnamed), [], "a name must be part of its lines, and stand in CHANGELOG.md with what to do instead");
 }
 
 #[test]
@@ -58,7 +78,9 @@ fn nothing_is_gone_or_has_another_type() {
         let is_typed = |line: &&String| had.iter().any(|other| other.starts_with(&format!("{line} ")));
         wanted.difference(had).filter(|line| !is_typed(line)).map(|line| format!("{line}\n")).collect()
     };
-    let (gone, new) = (lacking(&promised, &present), lacking(&present, &promised));
+    let removed = Lines::from_iter(removed().into_keys());
+    assert_eq!(&removed - &(&promised - &present), Lines::new(), "these are still there, or were never promised: edit removed.txt");
+    let (gone, new) = (lacking(&(&promised - &removed), &present), lacking(&present, &promised));
     assert!(gone.is_empty(), "people rely on these; keep them, by an alias if need be:\n{gone}");
     if std::env::var_os("UPDATE_SURFACE").is_some() {
         return fs::write("tests/promises/surface.txt", text + &new).unwrap();
@@ -129,6 +151,10 @@ fn outputs() -> Lines {
     // A request for a held node gets a warning.
     let cluster = Recorded::at(PROBLEMS, now);
     cluster.annotate("/apis/karpenter.sh/v1/nodeclaims/unsolved-6rvcg", "rotate-requested", Some("2027-01-06T02:59:00Z"));
+    note(&cluster, "status -o json");
+    // Only with `replaceDrifted` is a node due by drift.
+    let cluster = Recorded::at(FAILED_ROLLOUTS, now);
+    cluster.change("/apis/noderotation.io/v1alpha1/rotationpolicies/drift", |policy| policy["spec"]["replaceDrifted"] = json!(true));
     note(&cluster, "status -o json");
     let cluster = Recorded::at(VERSIONS[0], now);
     for line in [

@@ -18,7 +18,7 @@ use noderotation_core::rotation::{
 };
 use trouble::{Cause, Trouble, down, is_old};
 
-use crate::{marks::night::Night, mixed::minute};
+use crate::{mixed::minute, night::Night};
 
 /// The minutes for which passes run.
 const LENGTH: i64 = 150;

@@ -10,15 +10,11 @@ use noderotation_core::api::time::later;
 use serde_json::{Value, json};
 
 use crate::{
-    marks::night::{Night, Outcomes},
+    night::{Night, Outcomes, slots},
     scenario::{Scenario, begin},
 };
 
 const NODES: usize = 8;
-
-fn both_ways(slots: u32) -> [Value; 2] {
-    [json!({"surge": {"maxSurge": slots, "cooldownAfter": "0s"}}), json!({"surge": {"by": "Karpenter", "atOnce": slots}})]
-}
 
 /// Gives each node of the first pool a workload that fills it, and removes all others.
 pub fn with_single_workloads(scenario: &mut Scenario) {
@@ -57,29 +53,32 @@ fn workloads_down(night: &Night) -> usize {
 
 #[test]
 fn a_first_node_without_a_workload_lets_a_bad_ami_take_no_more_than_two() {
-    for policy in both_ways(5) {
-        let night = night(&policy, |scenario| {
-            scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::days(1)));
-            oldest(scenario).job = Some(100_000);
-        });
-        night.until("04:00");
-        assert_eq!(workloads_down(&night), 2, "{policy}");
-    }
+    let night = night(&slots(5), |scenario| {
+        scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::days(1)));
+        oldest(scenario).job = Some(100_000);
+    });
+    night.until("04:00");
+    assert_eq!(workloads_down(&night), 2);
 }
 
 #[test]
 fn the_other_slots_open_while_the_old_pod_of_the_canary_terminates() {
-    for policy in both_ways(3) {
-        let night = night(&policy, |scenario| terminate_in(oldest(scenario), 3400));
-        night.until("02:22");
-        assert!(night.outcomes().successes >= 2 && night.old_claims().contains(&"web-0".into()), "{policy}: {:?}", night.outcomes());
-    }
+    let night = night(&slots(3), |scenario| terminate_in(oldest(scenario), 3400));
+    night.until("02:22");
+    assert!(night.outcomes().successes >= 2 && night.old_claims().contains(&"web-0".into()), "{:?}", night.outcomes());
+}
+
+#[test]
+fn another_node_is_the_canary_if_the_first_hangs_in_its_drain() {
+    let night = night(&slots(3), |scenario| scenario.pools[0].nodes.iter_mut().for_each(|node| node.grace = None));
+    night.pool().hang_drain("web-0", true);
+    night.until("04:05");
+    assert_eq!(night.old_claims(), ["web-0"]);
 }
 
 #[test]
 fn a_slow_drain_that_ends_well_does_not_lift_a_halt() {
-    let [policy, _] = both_ways(2);
-    let night = night(&policy, |scenario| {
+    let night = night(&slots(2), |scenario| {
         scenario.model.bad_image = Some(later(begin(), TimeDelta::minutes(127))..later(begin(), TimeDelta::days(1)));
         terminate_in(&mut scenario.pools[0].placed[1].workload, 3400);
     });
@@ -104,8 +103,8 @@ fn stuck_drains_do_not_pile_up_with_one_slot() {
 
 #[test]
 fn the_second_replica_moves_when_the_first_is_available() {
-    let minutes_between_drains = |policy: &Value, min_ready: u32| {
-        let night = Night::new(2, policy, |scenario| {
+    let minutes_between_drains = |min_ready: u32| {
+        let night = Night::new(2, &slots(2), |scenario| {
             with_single_workloads(scenario);
             scenario.model.register = 20..=20;
             let ingress = WorkloadSpec { replicas: 2, min_ready, ..scenario.pools[0].placed[0].workload.clone() };
@@ -114,11 +113,9 @@ fn the_second_replica_moves_when_the_first_is_available() {
         night.until("02:40");
         assert_eq!(night.outcomes(), Outcomes::of_successes(2));
         let pool = night.pool();
-        let drains = Vec::from_iter(pool.history.iter().filter(|entry| matches!(entry.event, Event::Draining | Event::Drifted)));
+        let drains = Vec::from_iter(pool.history.iter().filter(|entry| entry.event == Event::Draining));
         (drains[1].at - drains[0].at).num_minutes()
     };
-    for policy in both_ways(2) {
-        let [without, with] = [0, 480].map(|min_ready| minutes_between_drains(&policy, min_ready));
-        assert!(without < 8 && (8..16).contains(&with), "{policy}: {without} and {with}");
-    }
+    let [without, with] = [0, 480].map(minutes_between_drains);
+    assert!(without < 8 && (8..16).contains(&with), "{without} and {with}");
 }

@@ -16,7 +16,7 @@ use noderotation::{
 };
 use noderotation_core::{
     api::{
-        budget, keys,
+        keys,
         time::{Time, later},
     },
     effect::{ClaimWrite, DeploymentWrite, Effect, Outcome, PoolWrite},
@@ -36,7 +36,7 @@ use serde_json::{Value, json};
 
 use crate::{
     halts::{failing, night_of},
-    marks::night::Night,
+    night::Night,
     scenario::{Scenario, begin},
 };
 
@@ -63,7 +63,7 @@ impl Cluster for Limited<'_> {
         let mut needs = Vec::from_iter(needs);
         needs.shuffle(&mut *self.rng.borrow_mut());
         for need in needs {
-            let is_limited = !matches!(need, Need::NodesOfPool(_) | Need::UnreadyNodes(_) | Need::Node(_) | Need::DryRun(_));
+            let is_limited = !matches!(need, Need::NodesOfPool(_) | Need::Node(_) | Need::DryRun(_));
             if is_limited && self.used.replace(self.used.get() + 1) >= self.limit {
                 view.facts.failed.insert(need.clone(), Unread::Postponed(LIMIT.into()));
             } else {
@@ -114,8 +114,7 @@ struct After {
     is_halted: bool,
     watched: BTreeSet<Workload>,
     broken: BTreeSet<Workload>,
-    drift_budget: usize,
-    /// The NodeClaims that the step starts, marks or drains.
+    /// The NodeClaims that the step starts or drains.
     disrupted: BTreeSet<String>,
     /// The NodeClaims that it drains, and the Deployments whose rollouts it starts.
     moved: BTreeSet<String>,
@@ -126,7 +125,6 @@ impl After {
         let pool = &look.view.pools["web"];
         let mut moved = Moved::of(&pool.metadata).unwrap();
         let stored_drains = BTreeSet::from_iter(moved.drains.keys().cloned());
-        let mut budgets = budget::all(pool).to_vec();
         let mut disrupted = BTreeSet::new();
         let mut moves = BTreeSet::new();
         for planned in step.into_iter().flat_map(Step::writes) {
@@ -139,9 +137,7 @@ impl After {
                 Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, to, .. }) => {
                     moved = serde_json::from_str(to.as_deref().unwrap_or("{}")).unwrap()
                 }
-                Effect::Pool(_, PoolWrite::Budgets { entries }) => budgets.clone_from(entries),
-                Effect::Pool(_, PoolWrite::Anchor { claim, .. })
-                | Effect::Claim(claim, ClaimWrite::Delete { .. } | ClaimWrite::Mark { .. }) => {
+                Effect::Pool(_, PoolWrite::Anchor { claim, .. }) | Effect::Claim(claim, ClaimWrite::Delete { .. }) => {
                     disrupted.insert(claim.clone());
                 }
                 _ => {}
@@ -154,14 +150,13 @@ impl After {
             is_halted: moved.canary.verdict.halt().is_some(),
             watched: lists.flat_map(|list| list.iter()).map(|(workload, _)| workload.clone()).collect(),
             broken: moved.watches.iter().flat_map(|watch| watch.counted()).cloned().collect(),
-            drift_budget: budget::allowed(&budgets, look.view.claims.len(), look.now),
             disrupted,
             moved: moves,
         }
     }
 }
 
-/// A night on which new nodes turn bad at some time. The seed chooses the method.
+/// A night on which new nodes turn bad at some time. The seed chooses the slots.
 fn bad_night(seed: u64, rng: &mut Pcg64Mcg) -> Scenario {
     let singles = Vec::from_iter((0..8).map(|_| rng.random_range(2..=3)));
     let symptom = if rng.random() { Symptom::NeverReady } else { Symptom::Crash { up: 300 } };
@@ -171,8 +166,8 @@ fn bad_night(seed: u64, rng: &mut Pcg64Mcg) -> Scenario {
     let settings = match seed % 4 {
         0 => json!({"surge": {"cooldownAfter": "0s"}}),
         1 => json!({"surge": {"maxSurge": 2}}),
-        2 => json!({"surge": {"by": "Karpenter", "atOnce": 2}}),
-        _ => json!({"surge": {"maxSurge": 2, "atOnce": 3}, "driftInWindows": true}),
+        2 => json!({"surge": {"maxSurge": 3, "cooldownAfter": "0s"}}),
+        _ => json!({"surge": {"maxSurge": 2, "cooldownAfter": "0s"}}),
     };
     json_patch::merge(&mut scenario.policy, &settings);
     scenario
@@ -194,11 +189,8 @@ fn a_pass_that_is_cut_off_ends_no_halt_loses_no_watch_and_disrupts_nothing_more(
             assert!((&before.watched & &whole.watched).is_subset(&part.watched), "{case}");
             assert!((&before.broken & &whole.broken).is_subset(&part.broken), "{case}");
             assert!(part.broken.is_subset(&(&before.broken | &whole.broken)), "{case}");
-            // Of several free nodes, it may mark another one.
-            assert!(part.disrupted.len() <= whole.disrupted.len(), "{case}");
-            assert!(seed % 4 == 2 || part.disrupted.is_subset(&whole.disrupted), "{case}");
+            assert!(part.disrupted.is_subset(&whole.disrupted), "{case}");
             if step.assessment.limit_reached.is_some() {
-                assert!(part.drift_budget <= before.drift_budget, "{case}");
                 in_halts += usize::from(before.is_halted);
                 in_flight += usize::from(step.assessment.flights().next().is_some());
                 in_searches += usize::from(step.error.is_none());

@@ -1,8 +1,6 @@
 //! A test of the ledger and the judges: real defects, one for each invariant and promise, are caught by the
 //! seeds that the soak plays, or on a night that is made for them.
 
-use std::collections::BTreeSet;
-
 use chrono::TimeDelta;
 use noderotation::world::{
     fleet::{Placed, WorkloadSpec},
@@ -12,14 +10,13 @@ use noderotation::world::{
 use noderotation_core::{
     api::{
         budget::Nodes,
-        karpenter::DRIFTED,
         keys,
         time::{later, to_annotation},
     },
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
     rotation::surge::pod::claim_of,
-    stored::{marks::Marks, totals::Totals},
-    view::{TERMINATING, View, Volume},
+    stored::totals::Totals,
+    view::{View, Volume},
 };
 use serde_json::{Value, json};
 
@@ -27,6 +24,7 @@ use crate::{
     canary::with_single_workloads,
     mixed,
     mixed::{Situation, minute},
+    night::limit,
     operator::Operator,
     outcomes::Exception,
     scenario::{Meddling, Scenario, begin, pool},
@@ -55,14 +53,10 @@ pub enum Defect {
     AnnounceTwice,
     /// (8) It never releases an anchor.
     NeverRelease,
-    /// It never takes a mark back.
-    KeepMarks,
-    IgnoreAtOnce,
+    EditBudgets,
+    OverwriteHash,
+    IgnoreMaxSurge,
     IgnoreLimits,
-    /// It takes each Node for Ready, so it misses those that use up the budgets.
-    BlindToLostNodes,
-    /// It takes each NodeClaim that is gone for replaced by Karpenter.
-    InventEvents,
     KeepTaints,
     /// It takes every query for one without a result.
     BlindToIncidents,
@@ -97,7 +91,6 @@ impl Defect {
             Self::LeaveMarks => matches!(effect, Effect::Node(_, NodeWrite::Restore { .. })),
             Self::KeepPlaceholder => matches!(effect, Effect::Placeholder(PlaceholderWrite::Delete { .. })),
             Self::NeverRelease => matches!(effect, Effect::Pool(_, PoolWrite::Release { .. })),
-            Self::KeepMarks => matches!(effect, Effect::Claim(_, ClaimWrite::Unmark { .. })),
             Self::KeepTaints => matches!(effect, Effect::Node(_, NodeWrite::Taint { is_due: false })),
             _ => false,
         }
@@ -117,6 +110,12 @@ impl Defect {
         }
         match (self, effect) {
             (Self::Uncordon, Effect::Node(node, NodeWrite::Restore { .. })) => pool.cordon(node, true),
+            (Self::EditBudgets, Effect::Pool(name, PoolWrite::Anchor { .. })) => {
+                pool.view.pools.get_mut(name).unwrap().spec.disruption = json!({"budgets": [{"nodes": "0"}]});
+            }
+            (Self::OverwriteHash, Effect::Claim(claim, ClaimWrite::BeginAttempt { .. })) => {
+                pool.annotate(Kind::NodeClaim, claim, keys::HASH, Some("other"));
+            }
             (Self::CountTwice, Effect::Pool(name, PoolWrite::Release { .. })) => {
                 let mut totals = Totals::of(&pool.view.pools[name].metadata).unwrap_or_default();
                 totals.outcomes.success += 1;
@@ -142,7 +141,7 @@ impl Defect {
                     }
                 }
             }
-            Self::IgnoreAtOnce => view.policies.values_mut().for_each(|policy| policy.settings.at_once = Nodes::Percent(100)),
+            Self::IgnoreMaxSurge => view.policies.values_mut().for_each(|policy| policy.settings.max_surge = Nodes::Percent(100)),
             Self::BlindToIncidents => view.policies.values_mut().for_each(|policy| policy.settings.pause_while = None),
             Self::BlindToWorkloads => view.policies.values_mut().for_each(|policy| policy.settings.settle_timeout = TimeDelta::zero()),
             Self::StopAfterOneNode => view.policies.values_mut().for_each(|policy| policy.settings.cooldown_after = TimeDelta::hours(12)),
@@ -173,16 +172,8 @@ impl Defect {
 
     /// Falsifies the facts that a pass has read.
     pub fn misreads(self, view: &mut View) {
-        match self {
-            Self::BlindToLostNodes => view.facts.unready_nodes.values_mut().for_each(BTreeSet::clear),
-            Self::BlindToStrandedPods => view.facts.volumes.values_mut().for_each(|volume| *volume = Volume::Unbound),
-            Self::InventEvents => {
-                let Some(events) = view.facts.claim_events.get_mut(TERMINATING) else { return };
-                let recorded =
-                    view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_inner().into_values());
-                events.extend(recorded.map(|mark| (mark.uid.clone(), DRIFTED.to_owned())));
-            }
-            _ => {}
+        if self == Self::BlindToStrandedPods {
+            view.facts.volumes.values_mut().for_each(|volume| *volume = Volume::Unbound);
         }
     }
 }
@@ -207,42 +198,36 @@ fn a_drain_without_a_ready_replacement_is_caught_after_the_nodepool_was_replaced
     assert!(planted.iter().any(|wrong| wrong.starts_with("(5)")), "{planted:?}");
 }
 
-/// Six due nodes, a window from 02:00, and marks that queue. Few seeds have the trouble that shows this defect.
+/// Six due nodes, a window from 02:00, and slow launches. Few seeds have the trouble that shows this defect.
 fn night_for(defect: Defect) -> Scenario {
     let mut scenario = Scenario { calm: false, trouble: TimeDelta::hours(10), length: TimeDelta::hours(18), ..Scenario::quiet() };
-    scenario.policy["surge"] = json!({"by": "Karpenter", "atOnce": 6});
+    scenario.policy["surge"] = json!({"maxSurge": 6, "cooldownAfter": "0s"});
     scenario.policy["ageThreshold"] = json!("10h");
     scenario.model.register = 200..=200;
     scenario.pools = vec![pool("web", 6, "336h", Some("1h"), 0)];
     scenario.pools[0].workloads[0].max_unavailable = None;
-    let spec = &mut scenario.pools[0].pool.spec;
-    spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
-    let at = |minutes| later(begin(), TimeDelta::minutes(minutes));
     match defect {
-        Defect::KeepMarks => scenario.meddling = vec![(at(128), Meddling::Freeze(200))],
-        Defect::IgnoreAtOnce => scenario.policy["surge"]["atOnce"] = json!(1),
-        Defect::IgnoreLimits => spec.limits = Some([("nodes".to_owned(), json!(7))].into()),
-        Defect::BlindToLostNodes => {
-            spec.disruption = Value::Null;
-            scenario.pools[0].nodes[5].created = begin();
+        Defect::EditBudgets | Defect::OverwriteHash => {}
+        Defect::IgnoreMaxSurge => scenario.policy["surge"]["maxSurge"] = json!(1),
+        Defect::IgnoreLimits => limit(&mut scenario, "nodes", 7),
+        Defect::StopAfterOneNode => {
+            scenario.policy["surge"]["maxSurge"] = json!(1);
             scenario.policy["maintenanceWindows"][0]["end"] = json!("09:00");
-            scenario.meddling = vec![(at(60), Meddling::Lose(5))];
         }
-        Defect::InventEvents => scenario.meddling = vec![(at(121), Meddling::StopPasses(30)), (at(121), Meddling::Delete(0))],
-        Defect::KeepTaints => scenario.meddling = vec![(at(122), Meddling::Ungovern(60))],
+        Defect::KeepTaints => scenario.meddling = vec![(minute(2), Meddling::Ungovern(60))],
         _ => panic!("the seeds show {defect:?}"),
     }
     scenario
 }
 
 #[test]
-fn every_planted_defect_of_marks_is_caught_on_its_night() {
+fn every_planted_defect_that_needs_a_night_of_its_own_is_caught() {
     let defects = [
-        (Defect::KeepMarks, "(gates)"),
-        (Defect::IgnoreAtOnce, "(in flight)"),
+        (Defect::EditBudgets, "(untouched)"),
+        (Defect::OverwriteHash, "(untouched)"),
+        (Defect::IgnoreMaxSurge, "(in flight)"),
         (Defect::IgnoreLimits, "(limits)"),
-        (Defect::BlindToLostNodes, "(progress)"),
-        (Defect::InventEvents, "(counts)"),
+        (Defect::StopAfterOneNode, "(progress)"),
         (Defect::KeepTaints, "(leftovers)"),
     ];
     let misjudged = defects.into_iter().filter_map(|(defect, judge)| {

@@ -77,7 +77,7 @@ pub fn add_to_some(scenario: &mut Scenario) {
     scenario.pools = vec![single_replicas(&scenario.pools[0], moves_by, rng)];
     scenario.meddling.retain(|(_, deed)| !deed.names_a_workload());
     let from = later(begin(), TimeDelta::hours(rng.random_range(0..100)));
-    if scenario.policy["driftInWindows"] == true || scenario.policy["replaceDrifted"] == true {
+    if scenario.policy["replaceDrifted"] == true {
         scenario.meddling.push((from, Meddling::ChangeTemplate));
     }
     match theme {

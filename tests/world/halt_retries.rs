@@ -8,7 +8,6 @@ use noderotation::world::{
     size::Size,
 };
 use noderotation_core::api::events::Reason;
-use serde_json::json;
 
 use crate::{
     at_risk::{add_pod, run_by_operator, small},
@@ -21,45 +20,24 @@ use crate::{
 const NODES: usize = 8;
 const NIGHTS: i64 = 4;
 
-#[derive(Debug, Clone, Copy)]
-enum Way {
-    Placeholder,
-    Marks,
-    Drift,
-}
-
-const WAYS: [Way; 3] = [Way::Placeholder, Way::Marks, Way::Drift];
-
 /// Returns empty nodes that are all due on the first night. The nodes that are launched before `good_from` are bad.
-fn bad_until(way: Way, good_from: i64) -> Scenario {
+fn bad_until(good_from: i64) -> Scenario {
     let length = TimeDelta::days(NIGHTS);
     let mut scenario = Scenario { length, trouble: length * 2, ..cluster("Mon-Sun", &[25; NODES]) };
-    let (settings, cause) = match way {
-        Way::Placeholder => (json!({}), Meddling::ChangeTemplate),
-        Way::Marks => (
-            json!({"replaceDrifted": null, "driftInWindows": true, "surge": {"by": "Karpenter", "matchNodeRequirements": null}}),
-            Meddling::Restart,
-        ),
-        Way::Drift => (json!({"replaceDrifted": null, "driftInWindows": true}), Meddling::ChangeTemplate),
-    };
-    json_patch::merge(&mut scenario.policy, &settings);
-    if !matches!(way, Way::Placeholder) {
-        scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "10%"}]});
-    }
-    scenario.meddling = vec![(at(0, 0) + TimeDelta::minutes(10), cause)];
+    scenario.meddling = vec![(at(0, 0) + TimeDelta::minutes(10), Meddling::ChangeTemplate)];
     let nodes = FaultyNodes::NewUntil(at(good_from, 0));
     scenario.pod_fault = Some(PodFault { period: at(0, 0)..at(2 * NIGHTS, 0), symptom: Symptom::NeverReady, nodes, workloads: "" });
     scenario
 }
 
 /// The same with a database on each node.
-fn databases(way: Way, good_from: i64) -> Scenario {
-    let mut scenario = bad_until(way, good_from);
+fn databases(good_from: i64) -> Scenario {
+    let mut scenario = bad_until(good_from);
     fill_nodes(&mut scenario);
     scenario
 }
 
-/// Returns the cluster after the last night. The policy is removed later, which releases all drift.
+/// Returns the cluster after the last night.
 fn at_the_end(told: &Told) -> &Snapshot {
     told.history.moments.iter().map(|moment| &moment.cluster).rfind(|cluster| cluster.now < at(NIGHTS, 0)).unwrap()
 }
@@ -75,47 +53,41 @@ fn old_nodes(told: &Told) -> usize {
 
 #[test]
 fn a_lasting_fault_breaks_no_third_node_and_its_two_nodes_are_retried_once() {
-    for way in WAYS {
-        let told = play(&databases(way, NIGHTS));
-        assert_eq!((down(&told), old_nodes(&told)), (2, NODES - 2), "{way:?}");
-        let drains = told.world.history.iter().filter(|entry| entry.event.begins_drain()).map(|entry| (entry.at - at(0, 0)).num_days());
-        assert_eq!(Vec::from_iter(drains.filter(|day| *day < NIGHTS)), [0, 0, 1, 1], "{way:?}");
-        assert!(is_set_on(&told, NIGHTS - 1, |gauges| gauges.is_halted), "{way:?}");
-        assert!(!told.notices.iter().any(|notice| notice.is(Reason::SafeguardYielded)), "{way:?}");
-    }
+    let told = play(&databases(NIGHTS));
+    assert_eq!((down(&told), old_nodes(&told)), (2, NODES - 2));
+    let drains = told.world.history.iter().filter(|entry| entry.event.begins_drain()).map(|entry| (entry.at - at(0, 0)).num_days());
+    assert_eq!(Vec::from_iter(drains.filter(|day| *day < NIGHTS)), [0, 0, 1, 1]);
+    assert!(is_set_on(&told, NIGHTS - 1, |gauges| gauges.is_halted));
+    assert!(!told.notices.iter().any(|notice| notice.is(Reason::SafeguardYielded)));
 }
 
 #[test]
 fn a_fault_that_has_passed_by_the_next_window_ends_without_a_person() {
-    for way in WAYS {
-        let told = play(&databases(way, 1));
-        assert_eq!((down(&told), old_nodes(&told)), (0, 0), "{way:?}");
-        assert!(!is_set_on(&told, NIGHTS - 1, |gauges| gauges.is_halted), "{way:?}");
-    }
+    let told = play(&databases(1));
+    assert_eq!((down(&told), old_nodes(&told)), (0, 0));
+    assert!(!is_set_on(&told, NIGHTS - 1, |gauges| gauges.is_halted));
 }
 
 /// Returns a NodePool that good nodes have halted, because its first two workloads can't restart anywhere.
-fn false_halt(way: Way) -> Scenario {
-    let mut scenario = databases(way, 0);
+fn false_halt() -> Scenario {
+    let mut scenario = databases(0);
     scenario.pools[0].placed[..2].iter_mut().for_each(|placed| placed.workload.ready_after = 9_000_000..=9_000_000);
     scenario
 }
 
 #[test]
 fn a_false_halt_lasts_until_a_workload_is_deleted_the_ami_changes_or_a_healthy_node_is_requested() {
-    for way in WAYS {
-        assert_eq!(old_nodes(&play(&false_halt(way))), NODES - 2, "{way:?}");
-        for way_out in [Meddling::Scale(0, 0), Meddling::ChangeTemplate, Meddling::Ask(NODES - 1)] {
-            let mut scenario = false_halt(way);
-            scenario.meddling.push((at(1, 12), way_out.clone()));
-            assert_eq!(old_nodes(&play(&scenario)), 0, "{way:?}, {way_out:?}");
-        }
+    assert_eq!(old_nodes(&play(&false_halt())), NODES - 2);
+    for way_out in [Meddling::Scale(0, 0), Meddling::ChangeTemplate, Meddling::Ask(NODES - 1)] {
+        let mut scenario = false_halt();
+        scenario.meddling.push((at(1, 12), way_out.clone()));
+        assert_eq!(old_nodes(&play(&scenario)), 0, "{way_out:?}");
     }
 }
 
 #[test]
 fn a_failing_node_is_also_retried_if_it_runs_healthy_pods() {
-    let mut scenario = databases(Way::Placeholder, NIGHTS);
+    let mut scenario = databases(NIGHTS);
     let spec = &mut scenario.pools[0];
     // Each fits only beside the database that it moves with.
     for node in &spec.nodes {
@@ -130,7 +102,7 @@ fn a_failing_node_is_also_retried_if_it_runs_healthy_pods() {
 #[test]
 fn pods_that_an_operator_recreates_halt_their_nodepool_after_two_nodes() {
     for (good_from, left) in [(NIGHTS, (2, NODES - 2)), (0, (0, 0))] {
-        let mut scenario = bad_until(Way::Placeholder, good_from);
+        let mut scenario = bad_until(good_from);
         for node in 0..NODES {
             let workload = WorkloadSpec { request: Size::pod(5000, 64), ..small(&format!("stream-{node}")) };
             add_pod(&mut scenario, node, &workload, &run_by_operator("FlinkDeployment", &workload.name));

@@ -10,7 +10,7 @@ use noderotation_core::api::{events::Reason, keys, time::later};
 use serde_json::json;
 
 use crate::{
-    marks::night::Night,
+    night::Night,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };
@@ -131,7 +131,7 @@ fn pods_that_start_slowly_halt_the_pool_until_they_have_recovered_and_the_messag
 #[test]
 fn a_workload_that_has_just_recovered_is_watched_as_a_healthy_one_in_its_next_move() {
     let mut scenario = Scenario { pod_fault: None, ..failing(&[0; 3], 0, CRASH, FaultyNodes::New) };
-    scenario.policy["surge"] = json!({"by": "Karpenter"});
+    scenario.policy["surge"] = json!({"cooldownAfter": "0s"});
     let slow = WorkloadSpec { name: "slow".into(), replicas: 3, ready_after: 900..=900, ..WorkloadSpec::default() };
     let spec = &mut scenario.pools[0];
     let nodes = spec.nodes.iter().map(|node| node.node.clone()).collect();

@@ -23,7 +23,8 @@ use crate::{
     failing_pods::Theme,
     motion, moves, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
-    ways::{add_slots, pin_the_oldest},
+    siblings,
+    variations::{add_slots, pin_the_oldest},
 };
 
 /// Seconds that no world outlasts.
@@ -60,6 +61,9 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     if scenario.seed % 8 == 7 {
         motion::add(&mut scenario);
     }
+    if scenario.has_sibling {
+        siblings::add(&mut scenario);
+    }
     scenario
 }
 
@@ -89,11 +93,11 @@ fn moment(scenario: &Scenario, rng: &mut Pcg64Mcg) -> Time {
     later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())))
 }
 
-/// The settings that `init` writes for a pool that uses 16 cpus.
-fn written_by_init(cpu_limit: &str) -> Value {
+/// The settings that `init` writes for a pool with room.
+fn written_by_init() -> Value {
     let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "web"});
     let template = json!({"spec": {"expireAfter": "168h", "terminationGracePeriod": "1h", "nodeClassRef": class, "requirements": []}});
-    let spec = json!({"limits": {"cpu": cpu_limit}, "template": template});
+    let spec = json!({"limits": {"cpu": "100"}, "template": template});
     let status = json!({"resources": {"cpu": "16"}});
     let file = tempfile::NamedTempFile::with_suffix(".json").unwrap();
     let pool = json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "web"}, "spec": spec, "status": status});
@@ -103,13 +107,10 @@ fn written_by_init(cpu_limit: &str) -> Value {
     serde_yaml_ng::from_slice::<Value>(&output.stdout).unwrap()["spec"].take()
 }
 
-/// The scenario keeps its windows, and whether it goes by placeholder or by marks.
+/// The scenario keeps its windows.
 fn adopt_policy_of_init(scenario: &mut Scenario) {
-    static FOR_A_POOL_WITH_ROOM: LazyLock<Value> = LazyLock::new(|| written_by_init("100"));
-    static FOR_A_FULL_POOL: LazyLock<Value> = LazyLock::new(|| written_by_init("16"));
-    let by = scenario.policy["surge"]["by"].clone();
-    let mut policy = if by.is_null() { FOR_A_POOL_WITH_ROOM.clone() } else { FOR_A_FULL_POOL.clone() };
-    assert_eq!(policy["surge"]["by"], by, "{policy}");
+    static POLICY: LazyLock<Value> = LazyLock::new(written_by_init);
+    let mut policy = POLICY.clone();
     policy["maintenanceWindows"] = scenario.policy["maintenanceWindows"].clone();
     for spec in scenario.pools.iter_mut().filter(|_| policy["replaceDrifted"] == true) {
         let mut budgets = budget::all(&spec.pool).to_vec();

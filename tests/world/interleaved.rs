@@ -30,7 +30,7 @@ use crate::{
     scenario::{Meddling, Scenario, begin, config, policy, pool},
     served::{Server, fork, look, serve},
     soak::meddle_with,
-    ways::pin_the_oldest,
+    variations::pin_the_oldest,
 };
 
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/rotation/leases/noderotation";
@@ -65,33 +65,33 @@ pub async fn run(client: kube::Client) -> Option<PassReport> {
 /// A change to two nodes in an open window, of which one is due.
 pub type Setup = fn(&mut Scenario);
 
-pub const BY_PLACEHOLDER: Setup = |_| ();
+pub const ONE_DUE_NODE: Setup = |_| ();
 
-const BY_KARPENTER: [Setup; 3] = [restart_near_the_limits, drift_in_windows, beside_unsound_nodes];
+const WITH_TWO_SLOTS: [Setup; 3] = [restart_near_the_limits, after_a_new_ami, beside_unsound_nodes];
 
-fn by_karpenter(scenario: &mut Scenario, nodes: usize, grace: Option<&str>) {
-    scenario.policy["surge"] = json!({"by": "Karpenter", "atOnce": 2, "readyTimeout": "4m"});
+fn two_slots(scenario: &mut Scenario, nodes: usize, grace: Option<&str>) {
+    scenario.policy["surge"] = json!({"maxSurge": 2, "readyTimeout": "4m"});
     scenario.policy["ageThreshold"] = json!("50h");
     scenario.pools = vec![pool("web", nodes, "336h", grace, 0)];
-    scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
 }
 
 fn restart_near_the_limits(scenario: &mut Scenario) {
-    by_karpenter(scenario, 3, Some("1h"));
+    two_slots(scenario, 3, Some("1h"));
     let pool = &mut scenario.pools[0].pool;
     pool.spec.limits = Some([("nodes".into(), json!(5))].into());
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(begin()));
 }
 
-fn drift_in_windows(scenario: &mut Scenario) {
-    by_karpenter(scenario, 2, None);
-    scenario.policy["driftInWindows"] = json!(true);
+fn after_a_new_ami(scenario: &mut Scenario) {
+    two_slots(scenario, 2, None);
+    scenario.policy["replaceDrifted"] = json!(true);
+    scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]});
     scenario.model.drift_at = Some(later(begin(), TimeDelta::hours(2)));
 }
 
 /// The second node is due, and can't be replaced. The third is not Ready.
 fn beside_unsound_nodes(scenario: &mut Scenario) {
-    by_karpenter(scenario, 3, Some("1h"));
+    two_slots(scenario, 3, Some("1h"));
     scenario.pools[0].nodes[1].created = later(begin(), -TimeDelta::hours(60));
     pin_the_oldest(&mut scenario.pools[0], 1);
     scenario.meddling = vec![(begin(), Meddling::Lose(2))];
@@ -139,16 +139,6 @@ pub async fn to_rest(invariants: &Invariants, words: &str) {
             break;
         }
     }
-    // Only taints and budgets outlast a rotation.
-    if invariants.uses_drift {
-        invariants.server.store(|store| {
-            store.objects.remove(POLICY);
-            store.models.world.view.policies.clear();
-        });
-        for _ in 0..3 {
-            next_pass(invariants).await;
-        }
-    }
     invariants.assert_rest(words);
 }
 
@@ -187,7 +177,7 @@ async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
-    for point in &turning_points(BY_PLACEHOLDER).await {
+    for point in &turning_points(ONE_DUE_NODE).await {
         for first in (0..=point.seen.len()).step_by(one_in(7)) {
             interleave(point, first, None).await;
         }
@@ -196,8 +186,8 @@ async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
 
 /// Only the order of writes can matter. The other pass is whole, or held before the same request.
 #[tokio::test(start_paused = true)]
-async fn two_passes_do_no_harm_to_replacements_by_karpenter() {
-    for (index, setup) in BY_KARPENTER.into_iter().enumerate() {
+async fn two_passes_do_no_harm_with_two_slots() {
+    for (index, setup) in WITH_TWO_SLOTS.into_iter().enumerate() {
         let points = turning_points(setup).await;
         let before_writes = points.iter().flat_map(|point| writes(&point.seen).into_iter().map(move |write| (point, write)));
         let orders = before_writes.flat_map(|(point, write)| [(point, write, None), (point, write, Some(write))]);
@@ -212,12 +202,12 @@ fn two_passes_interleaved_at_pairs_of_requests_do_no_harm() {
     let step = one_in(211);
     // Side by side, since there are thousands: each with a clock, and so with a server, of its own.
     let alone = || tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
-    let count = alone().block_on(turning_points(BY_PLACEHOLDER)).len();
+    let count = alone().block_on(turning_points(ONE_DUE_NODE)).len();
     std::thread::scope(|scope| {
         for index in 0..count {
             scope.spawn(move || {
                 alone().block_on(async {
-                    let point = turning_points(BY_PLACEHOLDER).await.remove(index);
+                    let point = turning_points(ONE_DUE_NODE).await.remove(index);
                     let requests = point.seen.len();
                     for pair in (index % step..requests * requests).step_by(step) {
                         interleave(&point, pair / requests, Some(pair % requests)).await;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use noderotation::world::{history::Event, models::World};
-use noderotation_core::stored::{marks::Marks, totals::Totals};
+use noderotation_core::stored::totals::Totals;
 
 use crate::{
     judges::{history::History, objections, snapshot::Snapshot},
@@ -25,8 +25,6 @@ pub struct Invariants {
     surged: Arc<Mutex<BTreeSet<String>>>,
     wrong: Arc<Mutex<Vec<String>>>,
     history: Arc<Mutex<History>>,
-    /// Whether Karpenter replaces nodes, too. It needs no surge, and may launch many.
-    pub uses_drift: bool,
 }
 
 impl Invariants {
@@ -35,10 +33,8 @@ impl Invariants {
         let server = fork(server);
         // The surge of a drain under way can't be seen any more.
         let (claims, surged) = look(&server, |world| (world.view.claims.len(), drained(world).cloned().collect()));
-        let uses_drift = look(&server, |world| world.view.policies.values().any(|policy| policy.settings.uses_drift()));
         let history = Arc::new(Mutex::new(History::new(&config(), snapshot(&server))));
-        let most_claims = if uses_drift { usize::MAX } else { claims + 1 };
-        let judge = Self { server, most_claims, surged: Arc::new(Mutex::new(surged)), wrong: Arc::default(), history, uses_drift };
+        let judge = Self { server, most_claims: claims + 1, surged: Arc::new(Mutex::new(surged)), wrong: Arc::default(), history };
         judge.judge("the beginning");
         judge
     }
@@ -57,7 +53,7 @@ impl Invariants {
             let mut may_go = surged.clone();
             wrong.extend(
                 drained(world)
-                    .filter(|claim| !self.uses_drift && !may_go.remove(*claim))
+                    .filter(|claim| !may_go.remove(*claim))
                     .map(|claim| format!("(5) {claim} was deleted twice, or without a Ready surge")),
             );
             self.wrong.lock().unwrap().extend(wrong.iter().map(|wrong| format!("{} after {after}: {wrong}", world.now)));
@@ -81,15 +77,8 @@ impl Invariants {
 
     /// Whether no rotation is in flight, and one has been.
     pub fn is_at_rest(&self) -> bool {
-        look(&self.server, |world| !is_in_flight(world) && drained(world).count() > 0)
+        look(&self.server, |world| anchor(world, &world.pools[0].name).is_none() && drained(world).count() > 0)
     }
-}
-
-fn is_in_flight(world: &World) -> bool {
-    let is_recorded = Marks::of(&world.view.pools[&world.pools[0].name].metadata).is_some_and(|marks| !marks.claims.is_empty());
-    anchor(world, &world.pools[0].name).is_some()
-        || is_recorded
-        || world.view.claims.values().any(|claim| claim.is_marked() || claim.is("DisruptionReason"))
 }
 
 fn snapshot(server: &Server) -> Snapshot {
@@ -98,5 +87,5 @@ fn snapshot(server: &Server) -> Snapshot {
 
 /// The claims that were replaced, in order.
 fn drained(world: &World) -> impl Iterator<Item = &String> {
-    world.history.iter().filter(|entry| matches!(entry.event, Event::Draining | Event::Drifted)).map(|entry| &entry.claim)
+    world.history.iter().filter(|entry| entry.event == Event::Draining).map(|entry| &entry.claim)
 }

@@ -1,4 +1,4 @@
-//! The promises that hold for every way to replace a node. The soak, the interleavings and the fuzzer record a
+//! The promises that hold in every simulated cluster. The soak, the interleavings and the fuzzer record a
 //! [`History`] of their cluster's objects, and these judges read it. They know nothing of the rules' steps.
 
 mod counts;
@@ -10,7 +10,7 @@ pub mod limits;
 mod progress;
 pub mod snapshot;
 mod starts;
-mod unwatched;
+mod untouched;
 
 use history::History;
 
@@ -21,7 +21,7 @@ type Judge = fn(&History) -> Ruling;
 
 pub const JUDGES: [(&str, Judge); 8] = [
     ("(gates)", gates::nothing_starts_behind_a_closed_gate),
-    ("(unwatched)", unwatched::drift_ends_soon_after_the_last_pass),
+    ("(untouched)", untouched::no_pass_changes_a_spec_or_a_hash),
     ("(in flight)", in_flight::no_more_is_in_flight_than_allowed),
     ("(limits)", limits::no_more_nodes_are_asked_for_than_the_limits_hold),
     ("(progress)", progress::a_due_node_that_can_be_replaced_is_replaced),

@@ -1,5 +1,5 @@
-//! A ledger of all writes, kept without the engine's help. It checks the invariants of a rotation by placeholder
-//! after each write. The promises of every way are those of [`crate::judges`].
+//! A ledger of all writes, kept without the engine's help. It checks the invariants of a rotation after each write.
+//! The promises over time are those of [`crate::judges`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use noderotation_core::{
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
-    stored::{anchors::Anchor, marks::Marks, totals::Totals},
+    stored::{anchors::Anchor, slow_drains::SlowDrains, totals::Totals},
 };
 
 use crate::judges::snapshot::awaits_jobs;
@@ -64,8 +64,6 @@ pub struct Ledger {
     refusal: bool,
     /// By claim.
     current: BTreeMap<String, Rotation>,
-    /// Claims that were marked or drifted. Their Events may be about Karpenter's work.
-    drifted: BTreeSet<String>,
     /// Claims whose success was told.
     completed: BTreeSet<String>,
     deleted: BTreeSet<String>,
@@ -89,14 +87,14 @@ fn anchored(world: &World, pool: &str) -> Vec<String> {
     Anchor::all(&world.view.pools[pool].metadata).into_iter().map(|anchor| anchor.claim).collect()
 }
 
-/// The most rotations by placeholder that a policy allows a pool of so many nodes.
+/// The most rotations that a policy allows a pool of so many nodes.
 fn max_surge(world: &World, nodes: usize) -> usize {
     world.view.policies.values().map(|policy| policy.settings.max_surge.count_in(nodes)).fold(1, usize::max)
 }
 
-/// The claims in the record of Karpenter's way.
-fn recorded(world: &World) -> BTreeSet<String> {
-    world.view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_inner().into_keys()).collect()
+/// The claims whose drains have released their slots.
+fn slow_drains(world: &World) -> BTreeSet<String> {
+    world.view.pools.values().flat_map(|pool| SlowDrains::read(&pool.metadata).claims.clone().into_keys()).collect()
 }
 
 impl Ledger {
@@ -175,7 +173,6 @@ impl Ledger {
                     rotation.draining = true;
                 }
             }
-            Effect::Claim(_, ClaimWrite::Mark { .. }) => self.rotations += 1,
             Effect::Claim(claim, ClaimWrite::SetFailed { .. }) => {
                 self.note(Reason::RotationFailed, claim);
                 if let Some(rotation) = self.current.get_mut(claim) {
@@ -191,9 +188,8 @@ impl Ledger {
             }
             _ => {}
         }
-        self.drifted.extend(recorded(world));
         self.totals(effect, before, after, world, pool);
-        self.released.extend(released(world));
+        self.released.extend(slow_drains(world));
         for wrong in violations(world, &self.operator, &self.released) {
             self.demand(self.vandal, || wrong);
         }
@@ -246,7 +242,12 @@ impl Ledger {
             Effect::Pool(_, PoolWrite::Release { claim, end, .. }) => {
                 return self.released(claim, *end, &was_totals, &is_totals, world);
             }
-            Effect::Pool(_, PoolWrite::Record(_)) => return,
+            Effect::Pool(_, PoolWrite::SlowDrains { finished, .. }) if !finished.is_empty() => {
+                finished.iter().for_each(|(claim, _)| self.note(Reason::RotationCompleted, claim));
+                // It also adds their durations.
+                expected = Totals { outcomes: expected.outcomes, ..is_totals.clone() };
+                expected.outcomes.success += finished.len() as u64;
+            }
             _ => {}
         }
         self.demand(self.vandal || expected == is_totals, || format!("(6) {effect} moved totals from {was_totals:?} to {is_totals:?}"));
@@ -276,7 +277,7 @@ impl Ledger {
             // Governance that is lost ends a rotation without outcome, wherever it stands.
             [0, 0, 0] => {
                 matches!(end, End::WithoutOutcome | End::NoRetry)
-                    && (ungoverned || !(rotation.draining && gone) || recorded(world).contains(claim))
+                    && (ungoverned || !(rotation.draining && gone) || slow_drains(world).contains(claim))
             }
             FAILURE => rotation.failed,
             SUCCESS => rotation.draining && gone && !rotation.failed,
@@ -298,9 +299,6 @@ impl Ledger {
             let claim = notice.claim();
             let is_repeated = notice.is(Reason::RotationCompleted) && !self.completed.insert(claim.to_owned());
             self.demand(!is_repeated || self.vandal, || format!("(7) the success of {claim} was told before"));
-            if self.drifted.contains(claim) {
-                continue;
-            }
             let left = self.landed.entry((notice.reason.to_owned(), claim.to_owned())).or_default();
             *left -= 1;
             let told = *left >= 0;
@@ -340,12 +338,6 @@ pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bo
     touched.chain(crowded).collect()
 }
 
-/// Returns the drains by placeholder that the records list as having released their slots.
-fn released(world: &World) -> Vec<String> {
-    let records = world.view.pools.values().filter_map(|pool| Marks::of(&pool.metadata));
-    records.flat_map(|marks| marks.claims.into_inner()).filter(|(_, mark)| mark.is_by_placeholder()).map(|(name, _)| name).collect()
-}
-
 /// The events of the models, as lines of a log.
 pub fn history(world: &World) -> Vec<String> {
     world
@@ -369,7 +361,7 @@ pub fn surge_runs(world: &World, claim: &str) -> bool {
 
 /// Placeholders and marks that belong to no rotation in flight.
 pub fn leftovers(world: &World) -> BTreeSet<String> {
-    let mut in_flight = recorded(world);
+    let mut in_flight = slow_drains(world);
     in_flight.extend(world.view.pools.keys().flat_map(|pool| anchored(world, pool)));
     let is_left = |of: Option<&str>| of.is_none_or(|claim| !in_flight.contains(claim));
     let placeholders = world.view.placeholders.iter().filter(|(_, pod)| is_left(claim_of(pod)));

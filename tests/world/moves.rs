@@ -8,7 +8,6 @@ use noderotation::world::{
 use noderotation_core::api::time::later;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use serde_json::json;
 
 use crate::{
     early_losses::{at, cluster, fill_nodes, play},
@@ -69,19 +68,10 @@ fn at_the_end(told: &Told) -> [usize; 3] {
 }
 
 #[test]
-fn every_way_of_replacing_drifted_nodes_moves_them_by_placeholder() {
-    let by_karpenter = json!({"by": "Karpenter", "matchNodeRequirements": null});
-    let in_windows = json!({"replaceDrifted": null, "driftInWindows": true});
-    for settings in [json!({}), in_windows, json!({"replaceDrifted": null, "driftInWindows": true, "surge": by_karpenter})] {
-        let mut scenario = databases();
-        json_patch::merge(&mut scenario.policy, &settings);
-        if settings != json!({}) {
-            scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "10%"}]});
-        }
-        let told = play(&moving(scenario));
-        assert_eq!(at_the_end(&told), [0, 6, 0], "{settings}");
-        assert!(told.world.history.iter().all(|entry| entry.event != Event::Drifted), "{settings}");
-    }
+fn drifted_nodes_move_to_the_successor() {
+    let told = play(&moving(databases()));
+    assert_eq!(at_the_end(&told), [0, 6, 0]);
+    assert!(told.world.history.iter().all(|entry| entry.event != Event::Drifted));
 }
 
 #[test]

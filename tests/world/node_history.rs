@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::{
     faults::Fault,
     faulty_cluster::FaultyCluster,
+    ledger::anchor,
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };
@@ -46,10 +47,10 @@ fn run_passes(cluster: &FaultyCluster, minutes: impl Iterator<Item = i64>) -> Ve
 }
 
 /// Returns the entry that is true for the first node of `web`.
-fn true_entry(scenario: &Scenario, cluster: &FaultyCluster, method: DrainMethod) -> NodeEntry {
+fn true_entry(scenario: &Scenario, cluster: &FaultyCluster) -> NodeEntry {
     let before = FaultyCluster::new(scenario, None);
     let world = cluster.world.borrow();
-    let drain = world.history.iter().find(|entry| matches!(entry.event, Event::Draining | Event::Drifted)).unwrap();
+    let drain = world.history.iter().find(|entry| entry.event == Event::Draining).unwrap();
     let remaining = world.view.claims.values().next().and_then(|claim| claim.node()).map(str::to_owned);
     NodeEntry {
         claim: "web-0".into(),
@@ -57,28 +58,20 @@ fn true_entry(scenario: &Scenario, cluster: &FaultyCluster, method: DrainMethod)
         at: drain.at,
         drained: true,
         reason: Some(Due::Age),
-        method: Some(method),
-        replacement: remaining.filter(|_| method == DrainMethod::Placeholder),
+        method: Some(DrainMethod::Placeholder),
+        replacement: remaining,
         outcome: Some(NodeOutcome::Replaced),
     }
 }
 
 #[test]
-fn a_rotation_by_placeholder_is_recorded_wherever_a_pass_is_killed() {
+fn a_rotation_is_recorded_wherever_a_pass_is_killed() {
     let (undisturbed, _) = play(&night(), None);
     let kills = (1..=undisturbed.attempted.borrow().len() as u64).map(|write| Some((write, Fault::DieAfter)));
     for fault_at in [None].into_iter().chain(kills) {
         let (cluster, entries) = play(&night(), fault_at);
-        assert_eq!(entries, [true_entry(&night(), &cluster, DrainMethod::Placeholder)], "{fault_at:?}");
+        assert_eq!(entries, [true_entry(&night(), &cluster)], "{fault_at:?}");
     }
-}
-
-#[test]
-fn a_rotation_by_karpenter_is_recorded_without_a_replacement_node() {
-    let mut scenario = night();
-    scenario.policy["surge"] = json!({"by": "Karpenter"});
-    let (cluster, entries) = play(&scenario, None);
-    assert_eq!(entries, [true_entry(&scenario, &cluster, DrainMethod::Karpenter)]);
 }
 
 #[test]
@@ -100,15 +93,13 @@ fn a_node_that_expires_during_missed_passes_is_recorded_as_unseen() {
 }
 
 #[test]
-fn a_marked_node_that_a_user_deletes_is_not_recorded_as_replaced() {
-    let mut scenario = night();
-    scenario.policy["surge"] = json!({"by": "Karpenter"});
-    let cluster = FaultyCluster::new(&scenario, None);
-    let is_marked = || cluster.world.borrow().view.claims["web-0"].is_marked();
-    run_passes(&cluster, (0..32).take_while(|_| !is_marked()));
+fn a_node_that_a_user_deletes_during_its_rotation_is_not_recorded_as_replaced() {
+    let cluster = FaultyCluster::new(&night(), None);
+    run_passes(&cluster, 0..=10);
+    assert_eq!(anchor(&cluster.world.borrow(), "web"), Some("web-0"));
     cluster.world.borrow_mut().delete_claim("web-0");
-    let entries = run_passes(&cluster, 0..32);
-    assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.outcome)), [Some(NodeOutcome::Removed)]);
+    let entries = run_passes(&cluster, 11..32);
+    assert!(entries.iter().all(|entry| entry.outcome != Some(NodeOutcome::Replaced)), "{entries:?}");
 }
 
 #[test]

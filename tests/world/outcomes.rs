@@ -30,16 +30,8 @@ pub enum Exception {
     IllAndOutOfTime,
     /// The service had a Ready Pod on a node that stayed, and lost it when nobody could stop the drain any more.
     IllAfterwards,
-    /// Karpenter has chosen the drifted node, and no pass could keep it from that.
-    KarpentersDrift,
-    /// Karpenter has chosen a drifted node while no moved Pod of the workload was late yet. Only a PDB stops that.
-    DriftBesideMissingPods,
-    /// A halted NodePool's disruption budget was open for a retry, and another drain ended before the next pass closed it.
-    FreedPlace,
     /// The placeholder was on another node, and the scheduler has not followed it.
     MergedByScheduler,
-    /// A mark or drift has no placeholder, so Karpenter decides whether a node is launched.
-    MergedByKarpenter,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,
     /// `spec.limits` had no room for a host of its own.
@@ -60,8 +52,6 @@ pub enum Exception {
     LossRequested,
     /// The Pod that is lost has `noderotation.io/move: evict`.
     MoveEvict,
-    /// Karpenter has chosen the drifted node that had the volume, the Job or the majority.
-    KarpentersOwnDrain,
     EmptyDir,
     EphemeralVolume,
     /// The Pod has no owner, and no protection.

@@ -23,14 +23,14 @@ use serde_json::json;
 
 use crate::{
     halts::{failing, night_of},
-    marks::night::Night,
+    night::Night,
     operator::Operator,
     scenario::begin,
 };
 
 /// Two of four due nodes run a database whose PDB allows nothing.
-fn with_held_nodes(by: &str) -> Night {
-    Night::new(4, &json!({"surge": {"by": by}}), |scenario| {
+fn with_held_nodes() -> Night {
+    Night::new(4, &json!({}), |scenario| {
         let pool = &mut scenario.pools[0];
         let workload = WorkloadSpec { name: "db".into(), replicas: 2, max_unavailable: Some(0), ..WorkloadSpec::default() };
         pool.placed.push(Placed { workload, nodes: pool.nodes[..2].iter().map(|node| node.node.clone()).collect() });
@@ -62,14 +62,12 @@ fn play(night: &mut Night, hours: i64) -> Vec<&'static str> {
 
 #[test]
 fn a_hold_has_its_series_in_rotations_in_cooldowns_and_by_day_and_a_fix_clears_it_in_the_next_window() {
-    for by in ["Placeholder", "Karpenter"] {
-        let mut night = with_held_nodes(by);
-        assert_eq!(play(&mut night, 36), ["NodeHeld"], "{by}");
-        night.pool().allow("db", 1);
-        assert_eq!(listed_by_status(&night), [].into());
-        assert_eq!(play(&mut night, 49), ["NodeHeld"], "{by}");
-        assert_eq!(play(&mut night, 51), [""; 0], "{by}");
-    }
+    let mut night = with_held_nodes();
+    assert_eq!(play(&mut night, 36), ["NodeHeld"]);
+    night.pool().allow("db", 1);
+    assert_eq!(listed_by_status(&night), [].into());
+    assert_eq!(play(&mut night, 49), ["NodeHeld"]);
+    assert_eq!(play(&mut night, 51), [""; 0]);
 }
 
 #[test]

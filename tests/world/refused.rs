@@ -156,17 +156,15 @@ fn a_write_that_is_refused_for_ever_stops_no_other_node() {
 #[test]
 fn a_pass_sends_one_rejected_taint_to_each_nodepool() {
     let refusal = Refusal { meets: |effect| matches!(effect, Node(_, NodeWrite::Taint { .. })), status: 403 };
-    for by in ["Placeholder", "Karpenter"] {
-        let mut scenario = scenario(Trouble::None, Some(refusal));
-        scenario.policy["surge"] = json!({"by": by});
-        scenario.pools = ["web", "db"].map(|name| pool(name, 5, "168h", Some("1h"), 5)).into();
-        let cluster = FaultyCluster::new(&scenario, None);
-        // The first pass taints before its start, and the second one for the rotation in flight.
-        for minutes in [1, 2] {
-            cluster.advance(later(begin(), TimeDelta::minutes(minutes)));
-            cluster.pass();
-            let rejected = cluster.told.take().into_iter().filter(|notice| notice.is(CleanupRefused));
-            assert_eq!(Vec::from_iter(rejected.map(|notice| notice.pool)), ["db", "web"], "{by}, pass {minutes}");
-        }
+    let mut scenario = scenario(Trouble::None, Some(refusal));
+    scenario.policy["surge"] = json!({});
+    scenario.pools = ["web", "db"].map(|name| pool(name, 5, "168h", Some("1h"), 5)).into();
+    let cluster = FaultyCluster::new(&scenario, None);
+    // The first pass taints before its start, and the second one for the rotation in flight.
+    for minutes in [1, 2] {
+        cluster.advance(later(begin(), TimeDelta::minutes(minutes)));
+        cluster.pass();
+        let rejected = cluster.told.take().into_iter().filter(|notice| notice.is(CleanupRefused));
+        assert_eq!(Vec::from_iter(rejected.map(|notice| notice.pool)), ["db", "web"], "pass {minutes}");
     }
 }

@@ -22,9 +22,9 @@ use serde_json::json;
 
 use crate::{
     canary::with_single_workloads,
-    marks::night::Night,
     mixed,
     mixed::{Victims, minute},
+    night::Night,
     operator::Operator,
 };
 

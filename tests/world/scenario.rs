@@ -34,7 +34,7 @@ use crate::{
     refused::Refusal,
     rollout_troubles,
     runbook::Runbook,
-    stranded, ways,
+    stranded, variations,
 };
 
 /// A Tuesday.
@@ -82,6 +82,8 @@ pub struct Scenario {
     pub calm: bool,
     /// Whether the cluster moves between the requests of a pass.
     pub is_moving: bool,
+    /// Whether its seed gives the first NodePool a sibling, with which it shares Pods by weight.
+    pub has_sibling: bool,
 }
 
 /// A deed of the operator.
@@ -99,7 +101,7 @@ pub enum Meddling {
     Delete(usize),
     /// Deletes the claim whose rotation is in flight.
     DeleteInFlight,
-    /// Aborts the oldest rotation by placeholder.
+    /// Aborts the oldest rotation.
     Abort,
     /// Asks for the claim of this index.
     Ask(usize),
@@ -149,7 +151,6 @@ pub enum Meddling {
     ReplacePool,
     /// No pass runs for so many minutes.
     StopPasses(i64),
-    ForgetEvents,
     /// `pauseWhile` has a result for so many minutes.
     Incident(i64),
     EndIncident,
@@ -227,6 +228,7 @@ impl Scenario {
             vandal: false,
             calm: true,
             is_moving: false,
+            has_sibling: false,
         }
     }
 
@@ -292,29 +294,22 @@ impl Scenario {
             },
             policy,
             pools,
-            given: Given::default(),
             model,
-            pod_fault: None,
-            noise: Vec::new(),
-            is_healthy: false,
             trouble,
             length: TimeDelta::days(12),
             one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },
-            refusal: None,
-            unread: Vec::new(),
-            observed: Vec::new(),
             meddling,
             vandal: vandal && !calm,
             calm,
-            is_moving: false,
+            ..Self::quiet()
         };
         if !seed.is_multiple_of(3) {
-            ways::vary(&mut scenario, rng);
+            variations::vary(&mut scenario, rng);
         }
         scenario.with_options(rng)
     }
 
-    /// Draws the settings that concern every way.
+    /// Draws the settings that all seeds vary.
     fn with_options(mut self, rng: &mut Pcg64Mcg) -> Self {
         self.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["10m", "10m", "2m", "0s"]));
         self.config.history = (self.seed % 5 < 2).then_some(Recording { last_look: None });
@@ -322,7 +317,7 @@ impl Scenario {
             self.policy["maxAge"] = json!("6d16h");
         }
         if !self.calm && rng.random_bool(0.3) {
-            ways::add_single_pods(&mut self, rng);
+            variations::add_single_pods(&mut self, rng);
         }
         self
     }
@@ -382,7 +377,10 @@ fn meddling(rng: &mut Pcg64Mcg, trouble: TimeDelta, vandal: bool) -> Vec<(Time, 
 
 fn spoil(rng: &mut Pcg64Mcg) -> Meddling {
     let value = one_of(rng, ["", "nonsense", "2999-01-01T00:00:00Z", "-1", "draining", "web-0", "{}", "pending", "\u{1F600}"]);
-    let key = keys::ANNOTATIONS[rng.random_range(0..keys::ANNOTATIONS.len())].key;
+    let mut all = Vec::from_iter(keys::ANNOTATIONS.iter().map(|key| key.key));
+    // Another position would change the worlds of the fixed seeds.
+    all.insert(32, "noderotation.io/unknown");
+    let key = all[rng.random_range(0..all.len())];
     Meddling::Spoil(one_of(rng, [Kind::NodePool, Kind::NodeClaim, Kind::Node]), rng.random_range(0..4), key, value)
 }
 

@@ -16,7 +16,7 @@ use noderotation_core::{
         time::{Time, later},
     },
     effect::{ClaimWrite, Effect, Kind, Patch, Target},
-    view::{Facts, NO_NODE, Need, TERMINATING},
+    view::{Facts, NO_NODE, Need},
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -82,7 +82,7 @@ impl Models for Served {
             }
             "/api/v1/pods" => pods(world),
             path if path.ends_with("/events") && !path.contains("/default/") => events(world),
-            path if path.ends_with("/events") => terminating(world),
+            path if path.ends_with("/events") => Vec::new(),
             "/api/v1/namespaces/default/pods" => pods(world).into_iter().filter(|pod| pod["metadata"]["namespace"] == "default").collect(),
             path if path.ends_with("/pods") => world.view.placeholders.values().map(value).collect(),
             _ => return None,
@@ -150,11 +150,6 @@ fn events(world: &World) -> Vec<Value> {
             "reportingController": reporter, "reason": said.reason, "note": said.message}))
     });
     about.collect()
-}
-
-fn terminating(world: &World) -> Vec<Value> {
-    let event = |(uid, note)| json!({"metadata": {"name": uid}, "regarding": {"kind": "NodeClaim", "uid": uid}, "reason": TERMINATING, "note": note});
-    world.claim_events(TERMINATING).into_iter().map(event).collect()
 }
 
 /// The part of a merge patch that the models keep: annotations, labels, taints and the cordon.

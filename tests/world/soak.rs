@@ -309,9 +309,9 @@ impl Player<'_> {
     }
 }
 
-/// A claim in flight, by either way.
+/// A claim that a pass or Karpenter is replacing.
 fn in_flight(world: &World, pool: &str) -> Option<String> {
-    let by_karpenter = || world.view.claims_of(pool).find(|claim| claim.is_marked() || claim.is("DisruptionReason"));
+    let by_karpenter = || world.view.claims_of(pool).find(|claim| claim.is("DisruptionReason"));
     anchor(world, pool).map(str::to_owned).or_else(|| Some(by_karpenter()?.metadata.name.clone()))
 }
 
@@ -368,7 +368,6 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         Meddling::Hang(index) => world.hang_drain(claims.get(index)?, true),
         Meddling::HangInFlight => world.hang_drain(&in_flight(world, &name)?, true),
         Meddling::ReplacePool => world.replace_pool(pool),
-        Meddling::ForgetEvents => world.forget_events(),
         Meddling::MoveBack => {
             let failing = world.pods.iter().filter(|(_, pod)| pod.phase == Phase::Starting && !pod.is_placeholder());
             let failing = Vec::from_iter(failing.filter_map(|(id, pod)| Some((id, node_of(&pod.object)?.to_owned()))));

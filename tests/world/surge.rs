@@ -1,4 +1,4 @@
-//! Several rotations by placeholder in one pool, with a pass every minute. The window is open from 02:00 to 04:00.
+//! Several rotations in one pool, with a pass every minute. The window is open from 02:00 to 04:00.
 
 use std::collections::BTreeSet;
 
@@ -21,15 +21,11 @@ use serde_json::{Value, json};
 
 use crate::{
     canary::with_single_workloads,
-    marks::night::{Night, Outcomes},
+    night::{Night, Outcomes, fill, limit, slots},
     scenario::{Scenario, begin},
 };
 
 const NODES: usize = 18;
-
-fn surge(max_surge: impl Into<Value>) -> Value {
-    json!({"surge": {"maxSurge": max_surge.into(), "cooldownAfter": "0s"}})
-}
 
 /// 18 nodes in two zones, each with five Pods that fill 85 % of it. A node boots in seven minutes, so all slots fill.
 fn night(policy: &Value, change: impl FnOnce(&mut Scenario)) -> Night {
@@ -88,7 +84,7 @@ impl Night {
 
 #[test]
 fn eighteen_nodes_are_replaced_six_at_a_time_and_each_pod_moves_once() {
-    let night = night(&surge(6), |_| ());
+    let night = night(&slots(6), |_| ());
     assert_eq!(night.most_in_flight_until("02:08"), 1, "the first node goes alone");
     assert_eq!(night.most_in_flight_until("03:00"), 6);
     assert_eq!(night.at_rest(), Outcomes::of_successes(18));
@@ -134,7 +130,7 @@ fn ten_rotations_with_one_slot_patch_nodes_127_times() {
 
 #[test]
 fn a_percentage_is_taken_of_the_pool_without_its_replacements() {
-    assert_eq!(night(&surge("16%"), |_| ()).most_in_flight_until("03:00"), 3);
+    assert_eq!(night(&slots("16%"), |_| ()).most_in_flight_until("03:00"), 3);
 }
 
 #[test]
@@ -152,7 +148,7 @@ fn each_slot_has_its_own_cooldown() {
 fn a_bad_ami_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_comes_later() {
     let drained_onto_it = |max_surge: u32, from_minute: i64| {
         let from = later(begin(), TimeDelta::minutes(from_minute));
-        let night = night(&surge(max_surge), |scenario| scenario.model.bad_image = Some(from..later(from, TimeDelta::days(1))));
+        let night = night(&slots(max_surge), |scenario| scenario.model.bad_image = Some(from..later(from, TimeDelta::days(1))));
         night.until("04:00");
         let good = night.pool().history.iter().filter(|entry| entry.event == Event::Launched && entry.at < from).count();
         night.count(Event::Draining) - good
@@ -164,7 +160,7 @@ fn a_bad_ami_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_c
 
 #[test]
 fn the_limits_hold_also_for_nodes_that_are_not_launched_yet() {
-    let night = night(&surge(6), |scenario| {
+    let night = night(&slots(6), |scenario| {
         scenario.model.batch = 150;
         scenario.model.register = 30..=30;
         scenario.pools[0].pool.spec.limits = Some([("nodes".into(), json!(NODES + 3))].into());
@@ -175,8 +171,25 @@ fn the_limits_hold_also_for_nodes_that_are_not_launched_yet() {
 }
 
 #[test]
+fn with_room_for_one_more_node_one_is_replaced_at_a_time() {
+    for (resource, amount) in [("nodes", 7), ("cpu", 56)] {
+        let night = Night::new(6, &slots(3), |scenario| {
+            fill(scenario);
+            limit(scenario, resource, amount);
+        });
+        night.until("04:05");
+        assert_eq!((night.most_claims(), night.settled()), (7, Outcomes::of_successes(6)), "{resource}");
+    }
+}
+
+#[test]
+fn the_limit_of_the_cluster_bounds_the_slots() {
+    assert_eq!(night(&slots(6), |scenario| scenario.config.max_in_flight = Some(2)).most_in_flight_until("02:40"), 2);
+}
+
+#[test]
 fn a_shortage_in_one_zone_lets_the_other_go_on() {
-    let night = night(&surge(6), |scenario| {
+    let night = night(&slots(6), |scenario| {
         scenario.model.register = 30..=30;
         scenario.model.short_zone = Some("b".into());
     });
@@ -207,7 +220,7 @@ fn a_shortage_all_night_leaves_only_the_nodes_of_its_zone() {
 
 #[test]
 fn small_pods_leave_a_large_one_its_room() {
-    let night = night(&surge(6), |scenario| {
+    let night = night(&slots(6), |scenario| {
         scenario.pools[0].placed.clear();
         let large = WorkloadSpec {
             name: "db".into(),
@@ -231,7 +244,7 @@ fn small_pods_leave_a_large_one_its_room() {
 
 #[test]
 fn nodes_that_share_a_tight_budget_go_together_only_at_the_last_moment() {
-    let night = night(&surge(12), |scenario| {
+    let night = night(&slots(12), |scenario| {
         scenario.pools[0].placed[0].workload.max_unavailable = Some(1);
         // Their deadline is at 06:00, so this window is their last chance.
         scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = later(begin(), -TimeDelta::hours(330)));
@@ -244,7 +257,7 @@ fn nodes_that_share_a_tight_budget_go_together_only_at_the_last_moment() {
 
 #[test]
 fn six_in_flight_end_well_if_max_surge_is_lowered() {
-    let night = night(&surge(6), |_| ());
+    let night = night(&slots(6), |_| ());
     night.until_six_are_in_flight();
     night.pool().view.policies.values_mut().for_each(|policy| policy.settings.max_surge = Nodes::Count(1));
     let six = night.in_flight();
@@ -259,7 +272,7 @@ fn six_in_flight_end_well_if_max_surge_is_lowered() {
 
 #[test]
 fn six_in_flight_are_rolled_back_under_a_freeze_and_leave_no_node() {
-    let night = night(&surge(6), |_| ());
+    let night = night(&slots(6), |_| ());
     night.until_six_are_in_flight();
     night.note(keys::FREEZE, Some("2026-12-02T00:00:00Z"));
     night.until("02:45");
@@ -268,7 +281,7 @@ fn six_in_flight_are_rolled_back_under_a_freeze_and_leave_no_node() {
 
 #[test]
 fn six_in_flight_are_undone_without_their_policy() {
-    let night = night(&surge(6), |_| ());
+    let night = night(&slots(6), |_| ());
     night.until_six_are_in_flight();
     night.pool().view.policies.clear();
     night.until("02:25");
@@ -278,7 +291,7 @@ fn six_in_flight_are_undone_without_their_policy() {
 #[test]
 fn an_abort_counts_each_of_six_failures_once_wherever_its_pass_dies() {
     let aborted = |dies_at: usize| {
-        let mut night = night(&surge(6), |_| ());
+        let mut night = night(&slots(6), |_| ());
         night.until_six_are_in_flight();
         night.note(keys::ABORT, Some(&night.in_flight().join(",")));
         let before = night.writes.get();
@@ -297,7 +310,7 @@ fn an_abort_counts_each_of_six_failures_once_wherever_its_pass_dies() {
 
 #[test]
 fn a_refused_write_of_one_rotation_ends_no_other() {
-    let mut night = night(&surge(6), |_| ());
+    let mut night = night(&slots(6), |_| ());
     night.refuses = |effect| matches!(effect, Effect::Claim(claim, ClaimWrite::SetDraining { .. }) if claim == "web-1");
     night.until("04:20");
     assert_eq!((night.at_rest(), night.old_claims()), (Outcomes::of_successes(17), vec!["web-1".into()]));

@@ -11,14 +11,14 @@ use noderotation::cluster::Failure;
 
 use crate::{
     breakpoint::{Breakpoint, writes},
-    interleaved::{BY_PLACEHOLDER, LEASE, run, to_rest, turning_points},
+    interleaved::{LEASE, ONE_DUE_NODE, run, to_rest, turning_points},
     invariants::Invariants,
     served::{Served, leap},
 };
 
 #[tokio::test(start_paused = true)]
 async fn a_pass_that_was_suspended_until_its_lease_ended_writes_nothing_more() {
-    for point in &turning_points(BY_PLACEHOLDER).await {
+    for point in &turning_points(ONE_DUE_NODE).await {
         for number in writes(&point.seen) {
             let invariants = Invariants::of(&point.server);
             // The last request before the write: its answer tells the time.
@@ -55,7 +55,7 @@ const TROUBLES: [(&str, Trouble); 7] = [
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
-    for point in &turning_points(BY_PLACEHOLDER).await {
+    for point in &turning_points(ONE_DUE_NODE).await {
         for number in writes(&point.seen) {
             let method = ["POST", "PATCH", "DELETE"].into_iter().find(|method| point.seen[number].starts_with(method)).unwrap();
             let earlier = point.seen[..number].iter().filter(|line| line.starts_with(method)).count();
@@ -76,7 +76,7 @@ async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
 #[tokio::test(start_paused = true)]
 async fn after_a_death_between_the_two_deletes_the_next_pass_first_deletes_the_node_claim() {
     let mut deaths = 0;
-    for point in &turning_points(BY_PLACEHOLDER).await {
+    for point in &turning_points(ONE_DUE_NODE).await {
         let deletes: Vec<usize> = writes(&point.seen).into_iter().filter(|write| point.seen[*write].starts_with("DELETE")).collect();
         let [placeholder, claim] = deletes[..] else { continue };
         assert!(point.seen[placeholder].contains("/pods/") && point.seen[claim].contains("/nodeclaims/"), "{:?}", point.seen);

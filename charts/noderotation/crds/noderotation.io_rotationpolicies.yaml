@@ -105,7 +105,7 @@ spec:
                 maxItems: 64
                 type: array
               driftInWindows:
-                description: 'If true, Karpenter can replace drifted nodes, for example after an AMI update, only while a rotation could start. noderotation manages NodePool disruption budgets for this. Default: false.'
+                description: 'Deprecated: has no effect. Use replaceDrifted.'
                 type: boolean
               maintenanceWindows:
                 description: Rotations start only while one of these windows is open.
@@ -244,14 +244,14 @@ spec:
                 description: Configures how nodes are replaced.
                 properties:
                   atOnce:
-                    description: 'How many nodes Karpenter replaces at a time with by: Karpenter or driftInWindows, as a number or a percentage of the NodePool. Default: 10%.'
+                    description: 'Deprecated: use maxSurge. With by: Karpenter, it is the default of maxSurge. Default: 10%.'
                     maxLength: 5
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a number of nodes from 1 to 99999, or a percentage from 1% to 100%
                       rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
                   by:
-                    description: 'The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.'
+                    description: 'Deprecated: a placeholder Pod launches every replacement node. Karpenter changes three defaults: forcefulFallback is enabled, maxSurge is atOnce, and matchNodeRequirements lets Karpenter choose the zone and capacity type.'
                     enum:
                     - Placeholder
                     - Karpenter
@@ -289,7 +289,7 @@ spec:
                     - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   forcefulFallback:
-                    description: Handles nodes that would expire before a normal rotation could finish.
+                    description: Handles nodes that would expire because a rotation lacks the time, or room in spec.limits.
                     properties:
                       enabled:
                         description: 'If true, such a node is drained inside the window without launching a replacement first. Default: false.'
@@ -330,7 +330,7 @@ spec:
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                     type: object
                   maxSurge:
-                    description: 'How many nodes of a NodePool are replaced at a time with by: Placeholder, as a number or a percentage, capped at 100 nodes. The first node of each window is replaced alone, as a canary. Default: 1.'
+                    description: 'How many nodes of a NodePool are replaced at a time, as a number or a percentage, capped at 100 nodes. The first node of each window is replaced alone, as a canary. Default: 1.'
                     maxLength: 5
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -344,7 +344,7 @@ spec:
                     - message: 'must be 1: for more nodes at a time, use surge.maxSurge'
                       rule: self == 1
                   provisioningEstimate:
-                    description: 'The expected time until a replacement node is Ready. It is used in forecasts and in real decisions: how early nodes become due, when the remaining windows are too short to wait, how long an urgent node waits for DaemonSets, and how late in a window a replacement by Karpenter starts. Default: the shorter of 5m and readyTimeout.'
+                    description: 'The expected time until a replacement node is Ready. It is used in forecasts and in real decisions: how early nodes become due, when the remaining windows are too short to wait, and how long an urgent node waits for DaemonSets. Default: the shorter of 5m and readyTimeout.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
@@ -383,15 +383,6 @@ spec:
                     description: 'If true, the placeholder Pod requests a whole node, so that free room on an existing node can''t serve as the replacement. Default: false.'
                     type: boolean
                 type: object
-                x-kubernetes-validations:
-                - message: 'cooldownAfter doesn''t apply with by: Karpenter: remove it'
-                  rule: '!(has(self.cooldownAfter) && has(self.by) && self.by == ''Karpenter'')'
-                - message: 'matchNodeRequirements doesn''t apply with by: Karpenter: remove it'
-                  rule: '!(has(self.matchNodeRequirements) && has(self.by) && self.by == ''Karpenter'')'
-                - message: 'maxSurge doesn''t apply with by: Karpenter: remove it'
-                  rule: '!(has(self.maxSurge) && has(self.by) && self.by == ''Karpenter'')'
-                - message: 'wholeNodeReservation doesn''t apply with by: Karpenter: remove it'
-                  rule: '!(has(self.wholeNodeReservation) && has(self.by) && self.by == ''Karpenter'')'
               suspend:
                 description: 'If true, no rotation starts, and a rotation in flight waits before its drain. Default: false.'
                 type: boolean
@@ -399,11 +390,6 @@ spec:
             - maintenanceWindows
             - nodePoolSelector
             type: object
-            x-kubernetes-validations:
-            - message: 'replaceDrifted and driftInWindows are mutually exclusive: remove one'
-              rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)'
-            - message: 'replaceDrifted doesn''t apply with surge.by: Karpenter: use driftInWindows, or by: Placeholder'
-              rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.surge) && has(self.surge.by) && self.surge.by == ''Karpenter'')'
           status:
             description: Reports whether the policy is valid, and the state of its NodePools. It is informational, and no rotation depends on it.
             properties:

@@ -1,7 +1,6 @@
 {{- include "noderotation.defaults" . }}
-# Only a pass can revert cordons, marks and disruption budgets, so the CronJob must outlive the policies. `helm
-# uninstall` first creates this ConfigMap, and the two admission policies reject it with instructions. No Pod runs, so
-# it can't hang.
+# Only a pass can revert cordons and taints, so the CronJob must outlive the policies. `helm uninstall` first creates
+# this ConfigMap, and the two admission policies reject it with instructions. No Pod runs, so it can't hang.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -40,12 +39,18 @@ spec:
   paramKind: {apiVersion: karpenter.sh/v1, kind: NodePool}
   validations:
     - expression: >-
-        ['active-rotation', 'drift-budgets', 'marks', 'moved-workloads'].all(key,
-        !params.metadata.?annotations[?('noderotation.io/' + key)].hasValue())
+        ['active-rotation', 'marks', 'moved-workloads'].all(key, !params.metadata.?annotations[?('noderotation.io/' + key)].hasValue())
       messageExpression: >-
-        'nothing was removed. NodePool ' + params.metadata.name + ' still has a rotation in progress or disruption budgets from noderotation.'
+        'nothing was removed. NodePool ' + params.metadata.name + ' still has a rotation in progress.'
         + ' Run `kubectl delete rotationpolicies --all`, remove your disruption budgets for replaceDrifted, and wait for the next passes.'
         + ' {{ $wayOut }}'
+    # No pass removes the disruption budgets of earlier versions, which block drift.
+    - expression: >-
+        !params.metadata.?annotations[?'noderotation.io/drift-budgets'].hasValue()
+        && params.spec.?disruption.?budgets.orValue([]).all(budget, budget.?duration.orValue('') != '7997h37m0s')
+      messageExpression: >-
+        'nothing was removed. NodePool ' + params.metadata.name + ' has disruption budgets from an earlier version of noderotation.'
+        + ' Run the commands that docs/held-drift.sh prints, and wait for the next pass. {{ $wayOut }}'
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -2,14 +2,13 @@
 
 use noderotation_core::{
     api::{
-        budget,
-        budget::{NO_DRIFT, Obstacle},
+        budget::NO_DRIFT,
         karpenter::{NodeClaim, NodePool},
         safe_text::shell_word,
         time::Time,
     },
-    policy::drift::is_forbidden,
-    stored::{anchors::Anchor, marks::Marks},
+    policy::drift::is_stopped,
+    stored::{anchors::Anchor, slow_drains::SlowDrains},
     view::View,
 };
 
@@ -36,11 +35,11 @@ fn describe_rotations(view: &View, pool: &NodePool) -> Vec<String> {
         None => format!("NodeClaim {claim}"),
     };
     let (draining, waiting): (Vec<Anchor>, Vec<Anchor>) = Anchor::all(&pool.metadata).into_iter().partition(Anchor::is_draining);
-    let marks = Marks::of(&pool.metadata).unwrap_or_default();
-    let by_karpenter = marks.claims.keys().filter(|claim| view.claims.get(*claim).is_some_and(|claim| claim.is_leaving()));
+    let record = SlowDrains::read(&pool.metadata);
+    let slow_drains = record.claims.keys().filter(|claim| view.claims.get(*claim).is_some_and(|claim| claim.is_leaving()));
     let is_interrupted = |anchor: &&Anchor| !anchor.is_fallback() && !view.has_drain_begun(&anchor.claim);
     let (interrupted, draining): (Vec<_>, Vec<_>) = draining.iter().partition(is_interrupted);
-    let continuing = draining.iter().map(|anchor| &anchor.claim).chain(by_karpenter);
+    let continuing = draining.iter().map(|anchor| &anchor.claim).chain(slow_drains);
     let mut lines = Vec::from_iter(continuing.map(|claim| format!("The rotation of {} is already draining, and continues.", name(claim))));
     for anchor in interrupted {
         lines.push(format!("The drain of {} has not begun yet, and is paused.", name(&anchor.claim)));
@@ -65,8 +64,7 @@ fn expiration_warning<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Ti
 
 /// Returns a line that lists the NodePools in which Karpenter still replaces drifted nodes during a freeze, if any.
 fn drift_warning(pools: &[&NodePool]) -> Option<String> {
-    let is_closed_by_passes = |pool| budget::has_ours(pool) && !matches!(budget::obstacle(pool), Some(Obstacle::PutBack(_)));
-    let free = pools.iter().filter(|pool| !is_closed_by_passes(pool) && !is_forbidden(pool));
+    let free = pools.iter().filter(|pool| !is_stopped(pool));
     let names = Vec::from_iter(free.map(|pool| pool.metadata.name.as_str())).join(", ");
     (!names.is_empty()).then(|| {
         format!("Karpenter still replaces drifted nodes in: {names}. To stop that, add the disruption budget {NO_DRIFT} to each NodePool.")

@@ -14,7 +14,7 @@ use noderotation_core::{
     headroom::Shortfall,
     policy::{
         Settings,
-        drift::{BUILT_IN_LABEL, is_built_in, is_forbidden, keeps_nodes},
+        drift::{BUILT_IN_LABEL, handover_command, is_built_in, is_forbidden, keeps_nodes, with_drift_budget},
     },
     schedule::{findings::weekly, window::Schedule},
 };
@@ -27,7 +27,7 @@ use super::{
 };
 use crate::world::{
     fleet::PoolSpec,
-    scenario::budgets::{UNDERUTILIZED, is_about, without_drift},
+    scenario::budgets::{UNDERUTILIZED, is_about},
 };
 
 const KEEP_WITH_POLICY: &str = "If you ever remove the policy, remove the budget too, or drifted nodes are never replaced.";
@@ -49,6 +49,9 @@ pub(super) struct PoolChange {
     /// A JSON patch that only adds entries. Unlike `patch`, it keeps those added after the NodePool was read.
     #[serde(skip)]
     pub addition: Option<Value>,
+    /// The command to use instead of a plain patch, if noderotation is a field manager of the disruption budgets.
+    #[serde(skip)]
+    pub handover: Option<String>,
     #[serde(skip)]
     pub purpose: Purpose,
 }
@@ -68,7 +71,7 @@ pub(super) enum Purpose {
 impl PoolChange {
     /// Returns a change that consists of these manifest lines and this merge patch. `cost` explains its consequences.
     fn new(pool: &NodePool, purpose: Purpose, manifest: String, patch: Value, cost: String) -> Self {
-        Self { pool: pool.metadata.name.clone(), manifest, patch, cost, addition: None, purpose }
+        Self { pool: pool.metadata.name.clone(), manifest, patch, cost, addition: None, handover: None, purpose }
     }
 
     /// Returns a change that sets the NodePool's whole list of disruption budgets.
@@ -115,7 +118,7 @@ pub(super) fn adjust_budgets(pool: &mut NodePool, settings: &Settings, schedule:
 
 /// Returns the change that adds a budget which blocks drift at all times, as `replaceDrifted` requires.
 fn forbid_drift(pool: &NodePool) -> PoolChange {
-    let budgets = without_drift(pool);
+    let budgets = with_drift_budget(pool);
     let cost = format!("Adding this disruption budget causes no drift. {KEEP_WITH_POLICY}");
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
     PoolChange { addition: Some(addition), ..PoolChange::of_budgets(pool, Purpose::BlockDrift, &budgets, &cost) }
@@ -126,12 +129,15 @@ fn replace_old_budgets(pool: &NodePool, settings: &Settings, schedule: &Schedule
     let (budgets, cost) = if is_forbidden(pool) {
         (budget::of_others(pool), "Your own budget still blocks drift.".into())
     } else if settings.replace_drifted {
-        (without_drift(pool), format!("The drift budget takes their place. {KEEP_WITH_POLICY}"))
+        (with_drift_budget(pool), format!("The drift budget takes their place. {KEEP_WITH_POLICY}"))
     } else {
         let cost = format!("A scheduled budget takes their place. {SCHEDULED_DRIFT} {IN_UTC}");
         ([budget::of_others(pool), weekly(schedule, now, DRIFTED)].concat(), cost)
     };
-    PoolChange::of_budgets(pool, Purpose::ReplaceOldBudgets, &budgets, &cost)
+    PoolChange {
+        handover: Some(handover_command(pool, &budgets)),
+        ..PoolChange::of_budgets(pool, Purpose::ReplaceOldBudgets, &budgets, &cost)
+    }
 }
 
 /// Returns an optional change that has the drifted nodes of a NodePool replaced, although they are otherwise meant to stay.

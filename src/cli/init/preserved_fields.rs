@@ -38,7 +38,7 @@ impl PreservedFields {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
-            windows: _, replace_drifted: _, drift_in_windows: _, by: _, at_once: _,
+            windows: _, replace_drifted: _,
             age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, max_surge, ready_timeout,
             cooldown_after, settle_timeout, failure_pause, retry_backoff, provisioning_estimate, drain_estimate, drain_timeout,
             required, preferred, requires_default, forceful_fallback, whole_node_reservation,

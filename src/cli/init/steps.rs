@@ -168,16 +168,16 @@ fn change_step(changes: &[&PoolChange]) -> NextStep {
     let manifest = |(lines, pools): (&&str, &Vec<&str>)| {
         [Detail::Text(format!("In the manifest of {}:", pools.join(", "))), Detail::Manifest((*lines).into())]
     };
-    // The manifest alone would leave the entries, or conflict with noderotation as their field manager.
-    let when = if change.purpose == Purpose::ReplaceOldBudgets {
-        "Before you apply that, or without a manifest:"
+    let handovers = Vec::from_iter(changes.iter().filter_map(|change| change.handover.clone()));
+    let (when, commands) = if handovers.is_empty() {
+        ("Or, without a manifest:", vec![format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change))])
     } else {
-        "Or, without a manifest:"
+        // The manifest alone would leave the entries, or conflict with noderotation as their field manager.
+        ("Before you apply that, or without a manifest:", handovers)
     };
-    let command = format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change));
     NextStep { text: format!("{} {}", step.text, change.cost), ..step }
         .with(manifests.iter().flat_map(manifest))
-        .with([Detail::Text(when.into()), Detail::Command(command)])
+        .with([Detail::Text(when.into())].into_iter().chain(commands.into_iter().map(Detail::Command)))
 }
 
 /// Returns the flags of `kubectl patch` for a change, preferring a patch that only adds.

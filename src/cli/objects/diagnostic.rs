@@ -31,12 +31,6 @@ impl FileObject {
         self.node.text(&["metadata", "name"])
     }
 
-    /// Returns whether the object comes from `kubectl get` without `--show-managed-fields`.
-    pub(crate) fn is_stored_without_managers(&self) -> bool {
-        let metadata = &self.node.json()["metadata"];
-        metadata["resourceVersion"].is_string() && metadata["managedFields"].is_null()
-    }
-
     /// Returns the position of the field at `path`, or of its nearest parent if it is missing.
     pub(crate) fn position_of(&self, path: &str) -> Position {
         if self.is_built { Position::START } else { self.node.locate(path) }

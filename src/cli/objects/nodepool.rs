@@ -164,17 +164,6 @@ fn check_requirement(fields: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
-/// Infers who owns the disruption budgets of a NodePool that has no `managedFields`. Returns each owner's name, and
-/// whether it uses server-side apply.
-///
-/// The tool that applies a manifest owns the budgets in it. It is reported as a server-side apply, unless the object
-/// comes from `kubectl get`, which also prints the API server's default budget.
-pub(super) fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
-    let is_stored = pool["metadata"]["uid"].is_string();
-    let has_budgets = pool["spec"]["disruption"]["budgets"].is_array();
-    Vec::from_iter(has_budgets.then(|| ("the NodePool's manifest".to_owned(), !is_stored)))
-}
-
 /// Parses a duration as Karpenter's CRD accepts it, without days or fractions.
 fn parse_karpenter_duration(text: &str) -> Option<TimeDelta> {
     read::duration(text).filter(|_| !text.contains(['d', '.']))

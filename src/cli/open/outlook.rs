@@ -7,10 +7,8 @@ use noderotation_core::{
         karpenter::NodePool,
         keys,
         safe_text::list_first,
-        state::Due,
         time::{Time, format_duration, later},
     },
-    policy::ReplacementMethod,
     rotation::{
         blocker_table::{BlockerKind, Ends},
         context::{Config, LookAhead},
@@ -135,18 +133,16 @@ impl Outlook {
 fn faster_settings(look: &Look, seen: &Assessment, nodes: &[&NodeEstimate]) -> Option<(String, Vec<String>)> {
     let policy = look.view.policies.get(seen.policy.as_ref()?)?;
     let (settings, derivation) = (&policy.settings, seen.derivation?);
-    let is_drift = |node: &&NodeEstimate| matches!(node.due, Some((Due::Drift, _)));
-    let is_by_karpenter = settings.by == ReplacementMethod::Karpenter || (settings.drift_in_windows && nodes.iter().all(is_drift));
-    let (field, slots) = if is_by_karpenter { ("atOnce", settings.at_once) } else { ("maxSurge", settings.max_surge) };
+    let slots = settings.max_surge;
     // The canary is always replaced alone.
     let lacks_slots = nodes.len() > slots.count_in(look.view.claims_of(&seen.pool).count()) + 1;
     let meets_cooldown = nodes.len() + usize::from(seen.gates.iter().any(|gate| gate.kind == BlockerKind::Cooldown)) > 1;
     let mut changes = Vec::new();
     if lacks_slots && !derivation.is_pace_limited {
-        changes.push(format!("raise surge.{field} (now {slots})"));
+        changes.push(format!("raise surge.maxSurge (now {slots})"));
     }
     // The next pass is a minute away in any case.
-    if meets_cooldown && !is_by_karpenter && settings.cooldown_after.num_seconds() > 60 {
+    if meets_cooldown && settings.cooldown_after.num_seconds() > 60 {
         changes.push(format!("lower surge.cooldownAfter (now {})", format_duration(settings.cooldown_after)));
     }
     if changes.is_empty() {

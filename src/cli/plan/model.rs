@@ -13,7 +13,7 @@ use noderotation_core::{
         zone::Zone,
     },
     candidates::{Bucket, Candidate},
-    policy::{Policy, ReplacementMethod},
+    policy::Policy,
     rotation::{
         blocker::Blocker,
         notice::Notice,
@@ -86,12 +86,9 @@ pub(crate) struct PoolPlan {
     pub candidates: Vec<DueClaim>,
     /// The first rotation in flight.
     pub in_flight: Option<InFlight>,
-    /// The other rotations by placeholder.
+    /// The other rotations.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub further_in_flight: Vec<InFlight>,
-    /// The rotations that Karpenter carries out for marked NodeClaims.
-    pub marked: Vec<InFlight>,
-    pub by: Option<ReplacementMethod>,
     pub drift: Drift,
     /// The progress of the move to its successor, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -240,9 +237,7 @@ impl PoolPlan {
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
             candidates: seen.candidates.iter().map(|candidate| DueClaim::from_candidate(candidate, now)).collect(),
             in_flight: seen.flights().next().cloned(),
-            further_in_flight: seen.in_flight.iter().filter(|flight| Some(*flight) != seen.flights().next()).cloned().collect(),
-            marked: seen.marked.clone(),
-            by: policy.map(|policy| policy.settings.by),
+            further_in_flight: seen.flights().skip(1).cloned().collect(),
             drift: seen.drift,
             next_deadline: seen.next_deadline,
             findings: seen.findings.clone(),

@@ -7,7 +7,6 @@ use noderotation_core::{
         safe_text::first_of,
         time::{Time, format_duration},
     },
-    policy::ReplacementMethod,
     rotation::step::Drift,
     schedule::findings::Level,
 };
@@ -53,18 +52,12 @@ fn render_pool(pool: &PoolPlan, screen: Screen, formatter: TimeFormatter) -> Str
     }
     let census = pool.census.iter().map(|(bucket, count)| format!("{count} {bucket}")).collect::<Vec<_>>().join(", ");
     field("NodeClaims", if census.is_empty() { "none" } else { &census });
-    if let Some(derived) = pool.derivation.as_ref().filter(|_| pool.by == Some(ReplacementMethod::Karpenter)) {
-        field("Method", &format!("Karpenter, up to {} at a time", derived.derivation.at_once));
-    }
     match pool.drift {
-        Drift::Open => field("Drift", "Karpenter may replace drifted nodes now"),
         Drift::ByPlaceholder => field("Drift", "drifted nodes are due, and are replaced using a placeholder"),
-        Drift::Closed | Drift::Endless => field("Drift", "drifted nodes are not replaced now"),
-        Drift::Off | Drift::NotHeld => {}
+        Drift::Endless => field("Drift", "drifted nodes are not replaced now"),
+        Drift::Off => {}
     }
-    let first = pool.in_flight.iter().filter(|flight| flight.by == ReplacementMethod::Placeholder);
-    let mut flights = Vec::from_iter(first.chain(&pool.further_in_flight).chain(&pool.marked));
-    flights.sort_by_key(|flight| flight.awaits_jobs);
+    let flights = Vec::from_iter(pool.in_flight.iter().chain(&pool.further_in_flight));
     for flight in flights.into_iter().take(LISTED) {
         let node = flight.node.as_deref().unwrap_or("no Node");
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));

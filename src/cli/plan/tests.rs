@@ -23,7 +23,11 @@ fn plan(pool: Option<&str>) -> Plan {
 
 /// The screen of `plan POOL` in a pipe.
 pub fn screen(look: &Look, estimates: crate::cli::forecast::Estimates) -> String {
-    render(&Plan::new(look, estimates), true, Format::Table, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
+    screen_in(Format::Table, look, estimates)
+}
+
+pub fn screen_in(format: Format, look: &Look, estimates: crate::cli::forecast::Estimates) -> String {
+    render(&Plan::new(look, estimates), true, format, Screen { width: None, ..SCREEN }, TimeFormatter::at(look.now))
 }
 
 fn rendered(pool: Option<&str>, format: Format, screen: Screen) -> String {

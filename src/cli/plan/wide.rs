@@ -69,8 +69,6 @@ fn row(pool: &PoolPlan, narrow: bool, formatter: TimeFormatter) -> Vec<Styled> {
             let state = flight.state.name();
             if !pool.further_in_flight.is_empty() {
                 format!("{} nodes", pool.further_in_flight.len() + 1)
-            } else if pool.marked.len() > 1 {
-                format!("{} by Karpenter", pool.marked.len())
             } else if narrow {
                 state.into()
             } else {

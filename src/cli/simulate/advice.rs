@@ -65,11 +65,11 @@ pub(crate) fn list_pools(pools: &[&str]) -> String {
     list_first(pools, NAMED)
 }
 
-/// Returns whether a finding makes its NodePool unsafe, so that the report lists it under "Next steps" rather than as a
-/// warning.
+/// Returns whether a finding needs action, so that the report lists it under "Next steps" rather than as a warning.
 pub(crate) fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
-    pool.verdict.trouble.is_some() && (is_about_capacity || is_about_blackout(pool, finding) || finding.code.level() == Level::Fatal)
+    let explains_trouble = is_about_capacity || is_about_blackout(pool, finding) || finding.code.level() == Level::Fatal;
+    finding.code == Code::UpgradeIncomplete || (pool.verdict.trouble.is_some() && explains_trouble)
 }
 
 /// Whether the finding is about a blackout within the forecast that leaves nodes too few windows.

@@ -102,10 +102,6 @@ fn oldest_node_note(forecast: &Forecast) -> Option<String> {
 fn drift_setting_note(drifted: &Drifted, calendar: Calendar) -> String {
     let last = drifted.last.map(|last| format!(", the last on {}", calendar.date_time(last))).unwrap_or_default();
     let nodes = counted(drifted.in_window, "drifted node", "drifted nodes");
-    let setting = if drifted.replace_drifted {
-        "replaceDrifted: true, noderotation replaces".into()
-    } else {
-        format!("driftInWindows: {}, Karpenter replaces", drifted.drift_in_windows)
-    };
-    format!("With {setting} {nodes} inside windows and {} outside{last}.", drifted.elsewhere)
+    let setting = if drifted.replace_drifted { "With replaceDrifted, noderotation" } else { "Without replaceDrifted, Karpenter" };
+    format!("{setting} replaces {nodes} inside windows and {} outside{last}.", drifted.elsewhere)
 }

@@ -37,8 +37,6 @@ pub(crate) struct FleetInput {
     pub skipped: Vec<String>,
     /// The first NodePool error that would make `check` fail.
     pub refused: Option<String>,
-    /// The NodePools that were exported without `managedFields`.
-    pub has_no_managers: Vec<String>,
     /// Whether the cluster has the CRDs of the Prometheus operator; `None` if that is unknown.
     pub has_prometheus_operator: Option<bool>,
 }
@@ -88,8 +86,6 @@ pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, St
     if let Some(error) = conflicting_duplicate(&pools).or_else(|| conflicting_duplicate(&policies)) {
         return Err(failure(&error));
     }
-    let has_no_managers =
-        pools.iter().filter(|(_, object)| object.is_stored_without_managers()).map(|(pool, _)| pool.metadata.name.clone()).collect();
     let pools = pools.into_iter().map(|(pool, _)| (pool.metadata.name.clone(), pool.into())).collect();
     let source_of =
         |path: &PathBuf| builds.iter().find(|(built, _)| built == path).map_or(path.clone(), |(_, command)| format!("`{command}`").into());
@@ -105,7 +101,6 @@ pub(crate) fn read(paths: &[PathBuf], listing: Listing) -> Result<FleetInput, St
         refused: flaws.iter().find(|flaw| flaw.severity == Severity::Error && flaw.object.starts_with("NodePool")).map(failure),
         left_out: left_out.iter().map(line).collect(),
         skipped: unread::notes(&skipped, listing).iter().map(line).collect(),
-        has_no_managers,
         has_prometheus_operator: None,
     })
 }

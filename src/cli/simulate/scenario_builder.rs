@@ -12,7 +12,7 @@ use noderotation_core::{
         karpenter::NodePool,
         time::{Time, later, to_annotation},
     },
-    policy::{Policy, ReplacementMethod, resolve::governing},
+    policy::{Policy, resolve::governing},
     rotation::context::Config,
 };
 
@@ -55,21 +55,6 @@ pub(crate) fn build(args: &ScenarioArgs<'_>, found: FleetInput) -> Result<Scenar
     let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
     assumed
         .extend(pausing.map(|policy| format!("pauseWhile of the policy {} is not evaluated, so it never pauses rotations", policy.name)));
-    let marking = policies.values().filter(|policy| policy.settings.by == ReplacementMethod::Karpenter);
-    assumed.extend(
-        marking
-            .map(|policy| format!("under the policy {}, Karpenter replaces the nodes (atOnce {})", policy.name, policy.settings.at_once)),
-    );
-    let holds_drift = |name: &&String| {
-        let pool = found.objects.pools.get(*name);
-        pool.is_some_and(|pool| governing(&policies, &pool.metadata.labels).iter().any(|policy| policy.settings.drift_in_windows))
-    };
-    assumed.extend(found.has_no_managers.iter().filter(holds_drift).map(|pool| {
-        format!(
-            "no other tool owns the disruption budgets of {pool}, which would defeat driftInWindows. To verify this, export it with \
-             --show-managed-fields"
-        )
-    }));
     let Fleet { mut pools, mut given, assumed } = build_fleet(args, found.objects, &policies, from, assumed)?;
     given.left_out.extend(found.left_out.into_iter().map(LeftOut::Unread));
     given.not_built = found.not_built.or(named.not_built);
@@ -141,15 +126,6 @@ fn resolve_policies(
         policy.settings.provisioning_estimate = args.what_if.provisioning.or(policy.settings.provisioning_estimate);
         policy.settings.max_age = args.policy.max_age.or(policy.settings.max_age);
         policy.settings.max_surge = args.policy.max_surge.unwrap_or(policy.settings.max_surge);
-        if let Some(at_once) = args.policy.at_once {
-            if std::mem::take(&mut policy.settings.replace_drifted) {
-                policy.settings.drift_in_windows = true;
-                assumed.push(format!(
-                    "the policy {name} has driftInWindows instead of replaceDrifted, which can't be combined with --at-once"
-                ));
-            }
-            policy.settings.by_karpenter(at_once);
-        }
         // Passes identify a version of a policy by its generation and UID, which files lack.
         policy.generation = policy.generation.max(1);
         if policy.uid.is_empty() {

@@ -390,13 +390,13 @@ fn nodes_that_would_expire_with_one_slot_do_not_with_five() {
 
 #[test]
 #[ignore = "make verify"]
-fn with_the_at_once_of_the_finding_no_node_expires() {
-    let play = |at_once| {
+fn with_the_max_surge_of_the_finding_no_node_expires() {
+    let play = |slots| {
         let fleet = "--nodes 60 --pools 1 --expire-after 120h --days 3 --pods-per-node 2";
-        small(&format!("{fleet} --window daily 00:00-02:00 --at-once {at_once}")).pools.remove(0)
+        small(&format!("{fleet} --window daily 00:00-02:00 --max-surge {slots}")).pools.remove(0)
     };
     let one = play("1");
-    let (_, advice) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
+    let (_, advice) = one.findings[0].message.split_once("set surge.maxSurge to ").unwrap();
     let advised = advice.split(' ').next().unwrap();
     assert!(one.conditions.iter().any(|condition| condition.message == one.findings[0].message), "passes advise the same: {one:?}");
     let enough = play(advised);
@@ -406,11 +406,24 @@ fn with_the_at_once_of_the_finding_no_node_expires() {
 }
 
 #[test]
-fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
-    let forecast = small("--days 2 --drift-at 2026-12-01T12:00:00Z");
-    let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
-    assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
-    assert!(summary(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 outside"));
+fn a_change_of_the_templates_is_shown_with_and_without_replace_drifted() {
+    let flags = "--nodes 6 --days 2 --drift-at 2026-12-01T12:00:00Z";
+    let policy = r#"{apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy, metadata: {name: nights}, spec: {nodePoolSelector: {},
+        replaceDrifted: true, maintenanceWindows: [{timezone: UTC, days: [Mon-Sun], start: "01:00", end: "05:00"}]}}"#;
+    let pool = r#"{apiVersion: karpenter.sh/v1, kind: NodePool, metadata: {name: web}, spec: {disruption: {budgets: [BUDGETS]}}}"#;
+    let unset = format!("{}\n---\n{}", policy.replace("true", "false"), pool.replace("BUDGETS", r#"{nodes: "10%"}"#));
+    let set = format!("{policy}\n---\n{}", pool.replace("BUDGETS", r#"{nodes: "0", reasons: [Drifted]}"#));
+    // Nothing replaces a drifted node behind the drift budget without the setting.
+    for (objects, by_karpenter, with_policy) in [(unset, 6, (0, 6)), (set, 0, (6, 0))] {
+        let forecast = of_yaml(&objects, flags).unwrap();
+        let ways = Vec::from_iter(forecast.drift.iter().map(|way| (way.replace_drifted, way.in_window, way.elsewhere)));
+        assert_eq!(ways, [(false, 0, by_karpenter), (true, 6, 0)], "{objects}");
+        assert_eq!((forecast.pools[0].with.in_window, forecast.pools[0].with.elsewhere), with_policy, "{objects}");
+        let text = summary(&forecast);
+        assert!(text.contains("With replaceDrifted, noderotation replaces 6 drifted nodes inside windows and 0 outside"), "{text}");
+        let says_without = text.contains("Without replaceDrifted, Karpenter replaces 0 drifted nodes inside windows and 6 outside");
+        assert_eq!(says_without, by_karpenter > 0, "{text}");
+    }
     assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must be within the forecast"));
 }
 

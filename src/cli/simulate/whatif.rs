@@ -41,9 +41,9 @@ fn parse_between(text: &str) -> Option<Result<WhatIfPeriod, String>> {
     })
 }
 
-/// Parses a number or percentage of nodes, for `--at-once` and `--max-surge`.
+/// Parses a number or percentage of nodes, for `--max-surge`.
 pub(crate) fn parse_node_count(text: &str) -> Result<Nodes, &'static str> {
-    (read::AT_ONCE.read)(&text.into()).ok_or(read::AT_ONCE.message)
+    (read::NODES.read)(&text.into()).ok_or(read::NODES.message)
 }
 
 /// Parses the value of `--outage`: a duration such as `6h`, or `FROM/TO`.

@@ -12,7 +12,7 @@ use noderotation_core::{
     },
     candidates::Rules,
     pods::node_of,
-    policy::{Policy, ReplacementMethod},
+    policy::Policy,
     rotation::{
         blocker_table::BlockerKind,
         context::Config,
@@ -67,7 +67,7 @@ pub(crate) struct Status {
     pub failed: Vec<FailedClaim>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<HeldClaim>,
-    /// Notes on requests, restarts, pauses, repaired workloads, problems with marks or drift, and a Namespace label that has no effect.
+    /// Notes on requests, restarts, pauses, repaired workloads, problems with drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
     /// Active freezes, and those that were removed early.
     pub freezes: Vec<FrozenPool>,
@@ -154,7 +154,6 @@ pub(crate) struct RotationStatus {
     /// The gate that keeps its drain from beginning.
     #[serde(skip)]
     pub gate: Option<BlockerKind>,
-    pub by: ReplacementMethod,
     /// Why the node is due.
     pub reason: Option<Due>,
     /// Whether the drain has finished, so that the next pass records the success.
@@ -373,8 +372,8 @@ impl RotationStatus {
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
         let rollouts = claim.and_then(|claim| stored::rollouts::Record::read(claim, now));
         let until = match flight.state {
-            // Neither a mark nor a wait for Jobs is rolled back at `readyTimeout`.
-            State::Pending if flight.by == ReplacementMethod::Karpenter || flight.begun.is_none() => None,
+            // A wait for Jobs is not rolled back at `readyTimeout`.
+            State::Pending if flight.begun.is_none() => None,
             State::None | State::Pending => {
                 // Rollouts get a `readyTimeout` of their own.
                 let since = rollouts.as_ref().map(|record| record.since).or(flight.since);
@@ -401,11 +400,7 @@ impl RotationStatus {
             state: flight.state,
             since: flight.since,
             attempt: claim.map_or(0, |claim| retry_count(&claim.metadata)).saturating_add(1),
-            next: match flight.by {
-                ReplacementMethod::Placeholder if anchor.is_some() => flight.next,
-                ReplacementMethod::Placeholder => Action::AwaitDrain,
-                ReplacementMethod::Karpenter => step.action,
-            },
+            next: flight.next,
             next_step: flight.waiting_for.is_empty().then(|| step.detail.clone()),
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,
@@ -414,17 +409,16 @@ impl RotationStatus {
             stuck: flight.drain == Drain::Stuck,
             is_deleting: claim.is_some_and(|claim| claim.metadata.is_deleting()),
             gate: flight.gate.map(|gate| gate.kind),
-            by: flight.by,
             reason: flight.due,
             replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),
         }
     }
 }
 
-/// Whether an attempt by placeholder is within `provisioningEstimate`, and nothing has been reported about it.
+/// Whether an attempt is within `provisioningEstimate`, and nothing has been reported about it.
 fn is_on_schedule(step: &Step, flight: &InFlight, now: Time) -> bool {
     let expected = flight.begun.zip(step.assessment.derivation).map(|(begun, derivation)| later(begun, derivation.provisioning_estimate()));
-    let is_surging = flight.by == ReplacementMethod::Placeholder && flight.next == Action::AwaitSurge;
+    let is_surging = flight.next == Action::AwaitSurge;
     is_surging && flight.gate.is_none() && flight.wait_kind != WaitKind::Reported && Some(now) < expected
 }
 

@@ -56,7 +56,7 @@ fn describe_wait(look: &Look, step: &Step, waiting: &[&NodeEstimate]) -> Option<
     let cooldown = format_duration(look.view.policies.get(seen.policy.as_ref()?)?.settings.cooldown_after);
     let last_gate = seen.gates.iter().max_by_key(|gate| (gate.until.is_none(), gate.until));
     let gates_end = last_gate.map_or(look.now, |gate| gate.until.unwrap_or(Time::MAX_UTC));
-    let (flights, slots) = (seen.in_slots().count() + seen.marked.len(), usize::try_from(seen.derivation?.at_once).ok()?);
+    let (flights, slots) = (seen.in_slots().count() + seen.slow_drains.len(), usize::try_from(seen.derivation?.at_once).ok()?);
     let (preposition, why) = match last_gate {
         _ if describe::shown_obstacle(first).is_some() => ("by", describe::explain(first, forecast::calendar(look))),
         _ if first.backoff_until > Some(gates_end) && (flights == 0 || first.backoff_until >= first.fate.start()) => {

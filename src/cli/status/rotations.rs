@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use noderotation_core::{api::state::State, policy::ReplacementMethod, rotation::step::Action, stored::history::RolloutKind};
+use noderotation_core::{api::state::State, rotation::step::Action, stored::history::RolloutKind};
 
 use super::{
     history::Progress,
@@ -58,9 +58,7 @@ pub(super) fn describe_rotation(flight: &RotationStatus, status: &Status) -> Sty
     }
     let since = flight.since.map(|since| format!(" since {}", calendar.without_today(&calendar.date_time(since)))).unwrap_or_default();
     let state = match flight.state {
-        State::None | State::Pending if is_held || (flight.gate.is_some() && flight.by == ReplacementMethod::Placeholder) => {
-            "has been cordoned"
-        }
+        State::None | State::Pending if is_held || flight.gate.is_some() => "has been cordoned",
         State::None | State::Pending if flight.is_rolling_out => "has been cordoned for rollouts",
         State::None | State::Pending => "has been waiting for its replacement",
         State::Draining => "has been draining",

@@ -224,6 +224,25 @@ fn each_fact_stands_once_and_in_plain_words() {
 }
 
 #[test]
+fn plan_lists_a_slow_drain_among_the_rotations_in_flight() {
+    let plan_in = |format, fleet: Fleet| {
+        let (look, estimates) = look_closely(&fleet.with_slow_drain("slow", mins(120)), &config());
+        plan::tests::screen_in(format, &look, estimates)
+    };
+    let in_flight = |fleet| {
+        let plan: Value = serde_json::from_str(&plan_in(Format::Json, fleet)).unwrap();
+        let (first, further) = (&plan["pools"][0]["inFlight"], &plan["pools"][0]["furtherInFlight"]);
+        json!([first["claim"], first["state"], further[0]["claim"], further[1]])
+    };
+    assert_eq!(in_flight(due()), json!(["slow", "draining", null, null]));
+    assert_eq!(in_flight(surged(mins(5))), json!(["a", "pending", "slow", null]));
+    for (format, words) in [(Format::Wide, "slow on node-slow, draining: "), (Format::Table, "Pod shop/app-slow: waiting for eviction")] {
+        let plan = plan_in(format, surged(mins(5)));
+        assert!(plan.contains(words), "{plan}");
+    }
+}
+
+#[test]
 fn status_names_the_pod_slots_that_a_failed_attempt_has_lacked() {
     let full = surged(mins(16)).pod("second", "node-a", |pod| pod);
     let full = full.patch(Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": "1"}}}));

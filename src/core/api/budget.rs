@@ -1,5 +1,5 @@
 //! Evaluates a NodePool's disruption budgets for drift, as Karpenter's `pkg/apis/v1/nodepool.go` does. Entries stay raw
-//! JSON, so that a write leaves those of other owners unchanged.
+//! JSON, so that advice can repeat them unchanged.
 
 use std::{fmt, ops::Range, str::FromStr, sync::LazyLock};
 
@@ -12,12 +12,9 @@ use crate::api::{
     time::{Time, later, parse_duration},
 };
 
-mod ours;
-mod owner;
+mod leftover;
 
-pub use ours::closing_time;
-pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
-pub use owner::{Obstacle, PutBack, obstacle};
+pub use leftover::{has_ours, of_others};
 
 /// The entry that forbids drift, as users write it in a manifest.
 pub const NO_DRIFT: &str = "{nodes: \"0\", reasons: [Drifted]}";
@@ -75,7 +72,7 @@ fn default() -> &'static [Value] {
 }
 
 /// Returns whether the list is the default of the CRD.
-fn is_default(entries: &[Value]) -> bool {
+pub(crate) fn is_default(entries: &[Value]) -> bool {
     let [Value::Object(entry)] = entries else { return false };
     let mut without_reasons = entry.clone();
     without_reasons.remove("reasons");
@@ -87,6 +84,11 @@ pub fn has_all_reasons(entry: &Value) -> bool {
     entry["reasons"]
         .as_array()
         .is_none_or(|listed| ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason))))
+}
+
+/// Whether an entry applies to drift.
+pub(crate) fn limits_drift(entry: &Value) -> bool {
+    entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|reason| reason == DRIFTED))
 }
 
 /// Returns the entries of others that apply to all reasons and hours.
@@ -113,8 +115,7 @@ impl Budget {
             (Value::Null, Value::Null) => None,
             (schedule, duration) => Some((Cron::parse(schedule.as_str()?)?, parse_duration(duration.as_str()?)?)),
         };
-        let limits_drift = entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|reason| reason == DRIFTED));
-        Some(Self { nodes, limits_drift, schedule })
+        Some(Self { nodes, limits_drift: limits_drift(entry), schedule })
     }
 
     /// Returns the start and duration of the budget's active period at `at`, or else of the next one. `None` means

@@ -49,15 +49,10 @@ reasons! {
     ForcefulFallback, "NodePool", Warning, Transition, "A node that was about to expire was drained without launching a replacement first.";
     GovernanceLost, "NodePool", Warning, Transition, "The NodePool has no policy, an invalid one or conflicting ones, so its rotation was rolled back. A drain that has started continues.";
     RotationReleased, "NodePool", Warning, Transition, "A rotation ended without counting as a success or failure: a write was rejected, the node remained held, passes were missed, or only annotations requested the deletion.";
-    RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back, or Karpenter abandoned the replacement.";
+    RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back.";
     RotationExpired, "NodeClaim", Warning, Transition, "Something other than noderotation deleted the NodeClaim during its rotation.";
     NodeExpired, "NodeClaim", Warning, Transition, "The node reached its expireAfter, and Karpenter terminated it.";
     RotationSwept, "NodeClaim", Warning, Transition, "The NodeClaim has rotation state that its NodePool doesn't list, so it was set to failed.";
-    MarkRemoved, "NodePool", Normal, Transition, "A mark (a request for Karpenter to replace a node) was withdrawn, or its NodeClaim was deleted for another reason. No outcome is counted.";
-    MarkIgnored, "NodePool", Warning, Condition, "A marked NodeClaim did not become Drifted. The NodePool falls back to placeholders.";
-    DisruptionBlocked, "NodePool", Warning, Condition, "Karpenter doesn't start replacing a node. The message quotes Karpenter's reason.";
-    DriftNotHeld, "NodePool", Warning, Condition, "driftInWindows has no effect: noderotation can't write the NodePool's disruption budgets, or a tool keeps restoring old entries.";
-    BudgetKept, "NodePool", Normal, Condition, "Some NodePool disruption budgets look like noderotation's own, but aren't recorded as such. They are left unchanged.";
     DriftStalled, "NodePool", Warning, Condition, "A whole window passed without any drifted node being replaced.";
     EndlessDrift, "NodePool", Warning, Condition, "New nodes also drift, so drifted nodes are no longer replaced.";
     WindowOpened, "NodePool", Normal, Condition, "A user opened a one-off window.";
@@ -85,7 +80,7 @@ reasons! {
     ForceExpected, "NodePool", Warning, Condition, "A drain will probably be forced: a PDB allows no disruption, or evicts Pods too slowly for the node's terminationGracePeriod.";
     DrainForced, "NodePool", Warning, Transition, "terminationGracePeriod ended during a rotation's drain, so Karpenter deletes Pods that it could not evict.";
     ProtectionRemoved, "NodePool", Normal, Transition, "karpenter.sh/do-not-disrupt was removed from a Pod on a draining node, because the Pod has opted in.";
-    EvictedByRotation, "workload", Normal, Transition, "A drain by placeholder began, and evicts Pods of this workload.";
+    EvictedByRotation, "workload", Normal, Transition, "A drain began, and evicts Pods of this workload.";
     RolloutStarted, "Deployment", Normal, Transition, "noderotation started a rollout to move the Deployment's Pods off a node that is being replaced.";
     RolloutSkipped, "Deployment", Warning, Condition, "The Deployment has opted in to rollouts, but its Pod is evicted instead.";
     RolloutAbandoned, "Deployment", Normal, Condition, "The Namespace label opts the Deployment in, but the rollout isn't possible, so its Pod is evicted.";

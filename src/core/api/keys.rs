@@ -37,7 +37,7 @@ keys! {
     FURTHER_ROTATIONS = "noderotation.io/further-rotations", "NodePool", "JSON", "With `maxSurge`: the other rotations in flight, each with the same fields as the oldest.";
     LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "The start of `failurePause`.";
     LAST_SHORTAGE_AT = "noderotation.io/last-shortage-at", "NodePool", "RFC 3339", "With `maxSurge`: when an attempt last failed for lack of capacity. This doesn't pause the NodePool.";
-    LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
+    LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt failed, for `status`.";
     REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
     ALERTED_AT = "noderotation.io/alerted-at", "NodePool", "RFC 3339", "When a previously healthy workload first went down in this window. The gate `time-to-act` counts from here.";
     POSTPONED_SINCE = "noderotation.io/postponed-since", "NodePool", "RFC 3339", "Since when every pass has reached one of its limits before it was done with this NodePool.";
@@ -53,13 +53,12 @@ keys! {
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by a user: the rotations of these NodeClaims are rolled back, unless their drains have started.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by a user: every NodeClaim created before this time is due. It is removed when the last of them is gone.";
     SUCCESSOR = "noderotation.io/successor", "NodePool", "NodePool name", "Set by a user: the replacements of its nodes launch in that NodePool.";
-    MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is asked to replace, and their progress. Also slow drains that have released their slot.";
+    MARKS = "noderotation.io/marks", "NodePool", "JSON", "The slow drains that have released their slot, and whether Nodes have noderotation's taint.";
     MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads on rotated nodes and their previous number of Ready Pods, until they have recovered. Also the state of the canary.";
-    DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "A copy of noderotation's entries in `spec.disruption.budgets`.";
-    BUDGETS_PUT_BACK = "noderotation.io/budgets-put-back", "NodePool", "JSON", "How often another tool has restored the same outdated entries of noderotation.";
+    DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "A copy of the entries that an earlier version wrote in `spec.disruption.budgets`. A pass removes it once they are gone.";
+    BUDGETS_PUT_BACK = "noderotation.io/budgets-put-back", "NodePool", "JSON", "An earlier version wrote it beside `drift-budgets`, and a pass removes both together.";
     DRIFT_PROGRESS = "noderotation.io/drift-progress", "NodePool", "JSON", "The number of drifted nodes, and when it last decreased.";
     DRIFT_WATCH = "noderotation.io/drift-watch", "NodePool", "JSON", "New nodes that also drifted. It is used to detect endless drift.";
-    HASH_WAS = "noderotation.io/hash-was", "NodeClaim", "version/hash", "The value of `karpenter.sh/nodepool-hash` before the NodeClaim was marked.";
     STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "The state of the rotation. `expired` means that something other than noderotation deleted the NodeClaim.";
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
     AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";

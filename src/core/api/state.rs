@@ -64,7 +64,7 @@ pub fn next_retry_count(claim: &Meta) -> u32 {
     (retry_count(claim) + 1).min(RETRY_COUNT_MAX)
 }
 
-/// Returns the NodeClaim name of the NodePool's oldest rotation by placeholder that is in flight. An empty annotation
+/// Returns the NodeClaim name of the NodePool's oldest rotation that is in flight. An empty annotation
 /// counts as absent, because some tools can't remove one.
 pub fn anchor(pool: &Meta) -> Option<&str> {
     pool.annotation(keys::ACTIVE_ROTATION).filter(|claim| !claim.trim().is_empty())

@@ -5,15 +5,8 @@ use chrono::TimeDelta;
 use super::{Census, Rules};
 use crate::{
     api::time::{Time, later},
-    policy::ReplacementMethod,
-    schedule::{
-        derive::{Case, Derivation},
-        window::Occurrence,
-    },
+    schedule::derive::{Case, Derivation},
 };
-
-/// The assumed remaining length of the current window, if the schedule is always open.
-const PRESENT: TimeDelta = TimeDelta::hours(1);
 
 /// The due nodes of a NodePool that are running out of window time. Nodes in flight count until they drain, so that the
 /// numbers are stable during a rotation.
@@ -25,8 +18,6 @@ pub struct Backlog {
     /// The number of due nodes whose longest drains would end after their deadlines, if the NodePool waited for one
     /// more round of rotations.
     pub nodes: usize,
-    /// The number of nodes in their last window that placeholders alone couldn't replace in the rest of it.
-    pub beyond_placeholder: usize,
 }
 
 /// The rotations that could not start in time if the NodePool waited for one more round of rotations.
@@ -43,18 +34,16 @@ impl Backlog {
         if latest_starts.is_empty() {
             return Self::default();
         }
-        Self {
-            nodes: beyond_time_left(rules, derivation, latest_starts).nodes,
-            beyond_placeholder: beyond_placeholder(rules, derivation, latest_starts),
-        }
+        Self { nodes: beyond_time_left(rules, derivation, latest_starts).nodes }
     }
 }
 
 /// Returns how many rotations would miss their start deadlines, `latest_starts`, which must be sorted. It assumes that
 /// the NodePool first waits for one round of rotations, to allow for drains in flight in any NodePool.
 pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> Excess {
-    let starts_in = |open| starts_in(rules, derivation, rules.settings.by, open);
-    let round = derivation.throughput(rules.settings, rules.settings.by).round(Case::Worst);
+    let throughput = derivation.throughput(rules.settings);
+    let starts_in = |open| usize::try_from(throughput.starts_in(open, Case::Worst)).unwrap_or_default();
+    let round = throughput.round(Case::Worst);
     let mut windows = rules.schedule.open_from(later(rules.now, round)).peekable();
     let mut earlier_starts = 0;
     let mut backlog = Excess::default();
@@ -70,29 +59,4 @@ pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_start
         }
     }
     backlog
-}
-
-/// Counts the nodes that must start before the next window opens, and that placeholders can't replace in the rest of
-/// the current one.
-fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> usize {
-    let next = later_windows(rules).next().map(|window| window.start);
-    let queued = latest_starts.iter().filter(|latest| next.is_none_or(|next| **latest < next)).count();
-    let open = rules.schedule.open_part(rules.now).map_or(TimeDelta::zero(), |open| open.end - rules.now);
-    queued.saturating_sub(starts_in(rules, derivation, ReplacementMethod::Placeholder, open))
-}
-
-/// Returns the future windows, without the one that is open now.
-fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a {
-    let schedule = rules.schedule;
-    let from = match schedule.open_at(rules.now) {
-        Some(_) if schedule.always_open => later(rules.now, PRESENT),
-        Some(window) => window.end,
-        None => rules.now,
-    };
-    schedule.open_from(from)
-}
-
-/// Returns how many rotations this method can start within `open` of window time, in the worst case.
-fn starts_in(rules: &Rules<'_>, derivation: &Derivation, method: ReplacementMethod, open: TimeDelta) -> usize {
-    usize::try_from(derivation.throughput(rules.settings, method).starts_in(open, Case::Worst)).unwrap_or_default()
 }

@@ -13,7 +13,7 @@ use crate::{
         state::{Due, State, retry_count},
         time::{Time, later},
     },
-    stored::{anchors::Anchor, marks::Marks},
+    stored::{anchors::Anchor, slow_drains::SlowDrains},
 };
 
 const WEEK: TimeDelta = TimeDelta::days(7);
@@ -24,7 +24,7 @@ pub struct Around<'a> {
     /// The metadata of the NodePool's Nodes, if it was read. It is used only if a NodeClaim is due.
     pub nodes: Option<&'a BTreeMap<String, Shared<Node>>>,
     pub anchors: &'a [Anchor],
-    pub marks: &'a Marks,
+    pub slow_drains: &'a SlowDrains,
 }
 
 impl Around<'_> {
@@ -49,7 +49,7 @@ pub struct Census {
     pub due: usize,
     /// The number of due NodeClaims for each reason, except those being deleted.
     pub reasons: BTreeMap<Due, usize>,
-    /// Why each NodeClaim with a rotation by placeholder is due, by name.
+    /// Why each NodeClaim with a rotation is due, by name.
     pub anchored: BTreeMap<String, Due>,
     /// The names of the due NodeClaims whose Nodes a user has protected with `do-not-disrupt`.
     pub opted_out: BTreeSet<String>,
@@ -188,7 +188,7 @@ impl Rules<'_> {
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
-        if around.is_anchored(&meta.name) || around.marks.has_in_flight(&meta.name) {
+        if around.is_anchored(&meta.name) || around.slow_drains.claims.contains_key(&meta.name) {
             return Bucket::InFlight;
         }
         if meta.is_deleting() {

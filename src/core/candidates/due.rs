@@ -26,7 +26,7 @@ const REASONS: [(Due, Since); 6] = [
     // A blackout only brings a replacement for age forward.
     (Due::Blackout, before_blackout),
     (Due::Repair, |rules, life| rules.failing?.get(&life.claim.metadata.name).copied()),
-    // This is last, because with `driftInWindows` a pass starts rotations only for the other reasons.
+    // This is last, because endless drift only stops the rotations for this reason.
     (Due::Drift, due_by_drift),
 ];
 
@@ -159,7 +159,7 @@ impl Rules<'_> {
             let is_short_lead = derivation.is_short_lead();
             // A window must not replace the nodes that it has just launched.
             let cautious_age = cautious_age.zip(expire_after).map(|(age, life)| age.max(self.schedule.youngest_due(life) * 2));
-            let follows_drift = self.settings.holds_drift() && !keeps_node(self.pool, self.settings, alike[0]);
+            let follows_drift = self.settings.replace_drifted && !keeps_node(self.pool, self.settings, alike[0]);
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
                 Life {
@@ -203,12 +203,12 @@ impl Rules<'_> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
         let queue = by_latest_start(lives);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
-        let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, self.pool, queue.len());
+        let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, queue.len());
         // An earlier start can't save a node from a blackout that is longer than its lifetime.
         if self.schedule.outlasting_gap(self.now, derivation.expire_after? - derivation.t_rot).is_some_and(|gap| gap.from < *last) {
             return None;
         }
-        let (pace, mut next) = (derivation.throughput(self.settings, self.settings.by).turn(self.schedule), Time::MAX_UTC);
+        let (pace, mut next) = (derivation.throughput(self.settings).turn(self.schedule), Time::MAX_UTC);
         for (latest, life) in queue.into_iter().rev() {
             next = self.schedule.open_time_before(next.min(latest), pace);
             life.turn = Some(next);
@@ -225,14 +225,14 @@ impl Rules<'_> {
     fn assign_age_turns(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let Self { settings, schedule, cadence, .. } = *self;
         let is_uneven = schedule.rhythm.is_uneven();
-        if end == End::Expiry && !settings.holds_drift() && !(is_uneven && settings.age_threshold == AgeThreshold::Auto) {
+        if end == End::Expiry && !settings.replace_drifted && !(is_uneven && settings.age_threshold == AgeThreshold::Auto) {
             return None;
         }
         let queue = by_latest_start(lives);
         let (_, youngest) = queue.last()?;
-        let derivation = self.derivation_until(youngest.claim, end).in_pool(settings, schedule, self.pool, queue.len());
+        let derivation = self.derivation_until(youngest.claim, end).in_pool(settings, schedule, queue.len());
         derivation.lead_time?;
-        let pace = derivation.throughput(settings, settings.by).turn(schedule);
+        let pace = derivation.throughput(settings).turn(schedule);
         let spare = (settings.min_rotation_chances - 1).max(0);
         let mut with_spare = Time::MAX_UTC;
         let mut without_spare = Time::MAX_UTC;

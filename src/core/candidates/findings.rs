@@ -41,7 +41,7 @@ impl Rules<'_> {
             Population::Count(nodes) => (nodes, nodes),
             Population::Claims { census, size, .. } => {
                 // Concurrent replacements would otherwise cause findings that disappear when they finish.
-                let nodes = if settings.uses_drift() || settings.allows_several() { size } else { census.claims };
+                let nodes = if settings.replace_drifted || settings.allows_several() { size } else { census.claims };
                 // A replacement node is Ready before the old node is deleted.
                 (nodes, size.saturating_sub(Anchor::all(&pool.metadata).len()))
             }
@@ -53,7 +53,6 @@ impl Rules<'_> {
                 found.extend(findings::blackout_cuts_lives(pool, schedule, settings, now, cadence, derivation));
             }
             Population::Claims { claims, census, .. } => {
-                findings::add_slow_launches(&mut found, settings, claims);
                 found.extend(findings::all_opted_out(pool, settings, census.due, &census.opted_out));
                 found.extend(findings::dearer_capacity_kept(pool, settings, claims));
                 found.extend(findings::of_weights(pool, settings, pools, policies, nodes, claims));

@@ -1,18 +1,15 @@
-//! Defines the writes to a NodeClaim: the state of its rotation, its mark, and its deletion.
+//! Defines the writes to a NodeClaim: the state of its rotation, and its deletion.
 
 use super::{
     Patch, Verdict,
     guard::{self, Guard},
 };
-use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        meta::{Meta, Stamp},
-        state::{State, next_retry_count},
-        time::{Time, to_annotation},
-    },
-    stored::marks,
+use crate::api::{
+    karpenter::NodeClaim,
+    keys,
+    meta::{Meta, Stamp},
+    state::{State, next_retry_count},
+    time::{Time, to_annotation},
 };
 
 /// A write to a NodeClaim. `from` lists the rotation states in which the write is allowed.
@@ -76,16 +73,6 @@ pub enum ClaimWrite {
         /// Whether it had a Node when it was found unused. A Node that has joined since may run Pods.
         had_node: bool,
     },
-    /// Overwrites this hash, so that Karpenter considers the NodeClaim drifted (its
-    /// `pkg/controllers/nodeclaim/disruption/drift.go`).
-    Mark {
-        hash: String,
-    },
-    /// Restores this hash in place of the mark. `failed` also sets that state, with its time and retry count.
-    Unmark {
-        hash: String,
-        failed: Option<(Time, u32)>,
-    },
 }
 
 impl ClaimWrite {
@@ -107,8 +94,6 @@ impl ClaimWrite {
             Self::BackOff { .. } => "set the state to failed, so that other nodes are replaced first",
             Self::Delete { .. } => "delete, so that Karpenter drains the node",
             Self::Reap { .. } => "delete this unused replacement",
-            Self::Mark { .. } => "mark, so that Karpenter replaces it",
-            Self::Unmark { .. } => "remove the mark",
         };
         let without_node = if self.requires_no_node() { ", and it has no Node" } else { "" };
         (format!("NodeClaim {claim}: {message}"), guard::describe_all(&self.guards()) + without_node)
@@ -137,10 +122,6 @@ impl ClaimWrite {
             Self::Clear => vec![Guard::Reversible],
             Self::Delete { uid } => vec![Guard::In(&[State::Draining]), Guard::Uid(uid)],
             Self::Reap { uid, .. } => vec![Guard::Uid(uid)],
-            Self::Mark { hash } => {
-                vec![Guard::In(&[State::None, State::Failed]), Guard::NotDeleting, Guard::Unchanged(keys::HASH, Some(hash))]
-            }
-            Self::Unmark { .. } => vec![Guard::NotDeleting],
             Self::NoteOriginal { .. } => vec![Guard::In(&[State::None])],
         }
     }
@@ -156,10 +137,9 @@ impl ClaimWrite {
             Self::Note { key, value } => claim.annotation(key) == Some(value),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid, .. } => claim.uid == *uid && claim.is_deleting(),
-            Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
+            Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear => false,
             Self::NoteShortage => claim.annotation(keys::SHORTAGE).is_some(),
             Self::NoteOriginal { capacity_type } => claim.annotation(keys::ORIGINAL_CAPACITY_TYPE) == Some(capacity_type),
-            Self::Mark { .. } => claim.annotation(keys::HASH) == Some(marks::HASH),
         }
     }
 
@@ -193,11 +173,6 @@ impl ClaimWrite {
             Self::SetExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => end_attempt(claim, Patch::of(claim)).clear_all(claim, &[keys::STATE, keys::WRITTEN_BY]),
             Self::Delete { uid } | Self::Reap { uid, .. } => return Verdict::Delete { uid: uid.clone() },
-            Self::Mark { hash } => {
-                let was = format!("{}/{hash}", claim.annotation(keys::HASH_VERSION).unwrap_or_default());
-                Patch::of(claim).set(keys::HASH, marks::HASH).set(keys::HASH_WAS, was).clear_all(claim, &[keys::STATE])
-            }
-            Self::Unmark { hash, failed } => unmark(claim, hash, *failed),
         })
     }
 }
@@ -212,17 +187,6 @@ fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     }
     let patch = patch.set(keys::STARTED_AT, to_annotation(at));
     Verdict::Patch(if state == State::Pending { patch } else { patch.set(keys::STATE, State::Pending.as_str()) })
-}
-
-/// Builds the patch that restores a marked NodeClaim's `hash`, unless another writer has changed it since. `failed`
-/// also sets that state, with its time and retry count.
-fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
-    let patch = Patch::of(claim).note(claim, keys::HASH_WAS, None);
-    let patch = if claim.annotation(keys::HASH) == Some(marks::HASH) { patch.set(keys::HASH, hash) } else { patch };
-    let notes = failed.into_iter().flat_map(|(at, retries)| {
-        [(keys::STATE, State::Failed.as_str().into()), (keys::FAILED_AT, to_annotation(at)), (keys::RETRY_COUNT, retries.to_string())]
-    });
-    notes.fold(patch, |patch, (key, value)| patch.note(claim, key, Some(value)))
 }
 
 /// Extends the patch to set the state to `failed`, with `at` as the time of the failure.

@@ -8,13 +8,13 @@ use crate::{
         state::{State, anchor},
         time::{Time, to_annotation},
     },
-    stored::{anchors::Anchor, encoded::Encoded, marks::Marks},
+    stored::anchors::Anchor,
 };
 
 /// One precondition of a write.
 #[derive(Clone, Copy)]
 pub(super) enum Guard<'a> {
-    /// The NodePool has no rotation by placeholder in flight.
+    /// The NodePool has no rotation in flight.
     Unanchored,
     /// The NodePool has no rotation in flight other than those of these NodeClaims.
     OnlyBeside(&'a [String]),
@@ -34,8 +34,6 @@ pub(super) enum Guard<'a> {
     Uid(&'a str),
     /// This annotation still has this value.
     Unchanged(&'a str, Option<&'a str>),
-    /// The NodePool's record of marks is still this one.
-    Recorded(&'a Encoded<Marks>),
 }
 
 impl Guard<'_> {
@@ -53,7 +51,6 @@ impl Guard<'_> {
             Self::Reversible => "it is neither draining nor expired".into(),
             Self::Uid(_) => "it is the same object".into(),
             Self::Unchanged(key, _) => format!("{key} is unchanged"),
-            Self::Recorded(_) => format!("{} is unchanged", keys::MARKS),
         }
     }
 
@@ -85,8 +82,6 @@ impl Guard<'_> {
                 (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has counted the windows".into())
             }
             Self::Unchanged(key, value) => (meta.annotation(key) != value).then(|| format!("{key} has changed")),
-            Self::Recorded(marks) if meta.annotation(keys::MARKS) == marks.text() => None,
-            Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != **marks).then(|| format!("{} has changed", keys::MARKS)),
             Self::In(states) => (!states.contains(&State::of(meta))).then(found),
             Self::Deleting => (!is_deleting).then(found),
             Self::NotDeleting => is_deleting.then(found),

@@ -12,8 +12,8 @@ use crate::api::{
     meta::{Key, Meta},
 };
 
-/// A merge patch of annotations, labels, a Node's cordon and taints, a NodePool's budgets with their owners, and one
-/// annotation of a Deployment's template: nothing else is ever changed. It is sent as JSON.
+/// A merge patch of annotations, labels, a Node's cordon and taints, and one annotation of a Deployment's template:
+/// nothing else is ever changed. It is sent as JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Patch {
     version: String,
@@ -24,8 +24,6 @@ pub struct Patch {
     pub template: BTreeMap<&'static str, Option<String>>,
     pub unschedulable: Option<bool>,
     pub taints: Option<Vec<Taint>>,
-    pub budgets: Option<Vec<Value>>,
-    pub managed_fields: Option<Vec<Value>>,
 }
 
 impl Patch {
@@ -86,16 +84,6 @@ impl Patch {
         Self { taints: Some(taints), ..self }
     }
 
-    /// Replaces all of the NodePool's disruption budgets.
-    pub fn budgets(self, budgets: Vec<Value>) -> Self {
-        Self { budgets: Some(budgets), ..self }
-    }
-
-    /// Replaces all of `metadata.managedFields`.
-    pub fn managed_fields(self, entries: Vec<Value>) -> Self {
-        Self { managed_fields: Some(entries), ..self }
-    }
-
     /// Returns a copy without label changes if the patch protects a Node, otherwise `None`. The label only makes such
     /// Nodes cheap to find, and some clusters forbid all changes to a Node's labels.
     pub fn without_label(&self) -> Option<Self> {
@@ -109,8 +97,6 @@ impl Patch {
             && self.template.is_empty()
             && self.unschedulable.is_none()
             && self.taints.is_none()
-            && self.budgets.is_none()
-            && self.managed_fields.is_none()
     }
 
     /// Returns the JSON merge patch to send.
@@ -130,12 +116,6 @@ impl Patch {
         }
         if let Some(taints) = &self.taints {
             patch["spec"]["taints"] = json!(taints);
-        }
-        if let Some(budgets) = &self.budgets {
-            patch["spec"]["disruption"]["budgets"] = json!(budgets);
-        }
-        if let Some(entries) = &self.managed_fields {
-            patch["metadata"]["managedFields"] = json!(entries);
         }
         patch
     }

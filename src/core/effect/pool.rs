@@ -1,10 +1,9 @@
-//! Writes on a NodePool: anchors (its records of rotations in flight), the record of marks, outcomes, and budgets.
+//! Writes on a NodePool: anchors (its records of rotations in flight), the record of slow drains, and outcomes.
 
 use chrono::{SubsecRound, TimeDelta};
-use serde_json::Value;
 
 use super::{
-    Patch, Verdict, budgets,
+    Patch, Verdict,
     guard::{self, Guard},
 };
 use crate::{
@@ -12,16 +11,14 @@ use crate::{
         karpenter::NodePool,
         keys,
         meta::Meta,
-        shared::Shared,
-        state::{Due, State},
+        state::State,
         time::{Time, format_duration, parse_duration, to_annotation},
     },
     stored::{
         anchors::{Anchor, aborted, cooldowns},
-        encoded::Encoded,
         history::{History, Unsolved},
         last_failure::last_counted_at,
-        marks::{Mark, Marks, Phase},
+        slow_drains::SlowDrain,
         totals::Totals,
     },
 };
@@ -58,71 +55,12 @@ pub enum PoolWrite {
     DropOrphans,
     /// Removes `written-by`.
     ForgetWriter,
-    /// Replaces the record of marks, and counts its outcomes.
-    Record(Shared<Record>),
-    /// Replaces our entries in `spec.disruption.budgets`, unless another field manager keeps the list.
-    Budgets { entries: Vec<Value> },
-    /// Gives up field ownership of `spec.disruption.budgets`, if noderotation has no entries there.
-    DisownBudgets,
+    /// Replaces the record of slow drains, and counts those that have `finished` as successes.
+    SlowDrains { from: Option<String>, to: Option<String>, finished: Vec<(String, SlowDrain)>, at: Time },
     /// Replaces the history, and counts the nodes that Karpenter has expired or ended by force since `from`.
     History { from: Option<String>, to: String, expired: u32, forced: u32 },
     /// Changes one annotation; `None` is its absence.
     Note { key: &'static str, from: Option<String>, to: Option<String> },
-}
-
-/// A change to the record of marks, with the outcomes to count. One write does both, so each outcome counts once.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Record {
-    pub from: Encoded<Marks>,
-    pub to: Encoded<Marks>,
-    /// The replacements that ended, each with its NodeClaim's name, its outcome and its last entry.
-    pub outcomes: Vec<(String, Ended, Mark)>,
-    pub at: Time,
-}
-
-impl Record {
-    /// Whether the change adds a newly marked NodeClaim, which starts a rotation.
-    fn starts(&self) -> bool {
-        self.to.claims.iter().any(|(name, mark)| mark.phase == Phase::Marked && !self.from.claims.contains_key(name))
-    }
-
-    /// Returns the new value of `last-rotation-at`, if a node was replaced. A drain that has released its slot counts from its
-    /// beginning if an attempt has failed since then, because it says nothing about the AMI of that attempt.
-    fn last_rotation(&self, meta: &Meta) -> Option<Time> {
-        let failed_at = meta.stamp(keys::LAST_FAILURE_AT).time();
-        let date = |mark: &Mark| match mark.phase.deleted() {
-            Some(deleted) if mark.is_by_placeholder() && Some(deleted) < failed_at => deleted,
-            Some(_) | None => self.at,
-        };
-        let replaced = self.outcomes.iter().filter(|(_, ended, _)| matches!(ended, Ended::Success | Ended::Unseen));
-        let latest = replaced.map(|(.., mark)| date(mark)).max()?;
-        let stored = meta.stamp(keys::LAST_ROTATION_AT).time().unwrap_or(latest);
-        Some(latest.max(stored).min(self.at))
-    }
-
-    /// Builds the NodePool patch that stores the new record, and adds the outcomes to the totals and the history.
-    fn patch(&self, meta: &Meta) -> Patch {
-        let (mut patch, mut totals) =
-            (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
-        if meta.annotation(keys::ABORT).is_some_and(|name| {
-            self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && Anchor::of(meta, name).is_none()
-        }) {
-            patch = patch.clear(keys::ABORT);
-        }
-        for (_, ended, mark) in &self.outcomes {
-            let deleted = mark.phase.deleted();
-            let started = if mark.due == Due::Drift { mark.phase.attempt().map(|attempt| attempt.begun) } else { Some(mark.at) };
-            let wait = deleted.zip(started).map(|(deleted, started)| deleted - started);
-            patch = count_outcome(meta, patch, &mut totals, *ended, (wait, deleted), self.at);
-            if *ended == Ended::Failure {
-                patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
-            }
-        }
-        if let Some(at) = self.last_rotation(meta) {
-            patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at));
-        }
-        add_outcomes_to_history(meta, patch, self.outcomes.iter().map(|(claim, ended, _)| (claim.as_str(), *ended)), self.at)
-    }
 }
 
 /// Where the surge found its room (`surge-path`).
@@ -171,8 +109,6 @@ pub enum Ended {
     Failure,
     /// Something other than noderotation deleted the NodeClaim.
     Expired,
-    /// It disappeared for an unknown reason while no pass ran. This counts neither as a missed window nor as expired.
-    Unseen,
     Nothing,
 }
 
@@ -206,14 +142,8 @@ impl PoolWrite {
             Self::NoteFailure { .. } => format!("write {}", keys::LAST_FAILURE),
             Self::DropOrphans => "remove leftover annotations of a rotation".into(),
             Self::ForgetWriter => "remove noderotation.io/written-by".into(),
-            Self::Record(record) if record.to.claims.is_empty() && record.outcomes.is_empty() && record.to.tainted => {
-                "record that due Nodes are tainted".into()
-            }
-            Self::Record(record) => {
-                format!("record {} NodeClaims for Karpenter, and count {} outcomes", record.to.claims.len(), record.outcomes.len())
-            }
-            Self::Budgets { entries } => format!("set noderotation's disruption budgets for drift to {}", Value::from(entries.clone())),
-            Self::DisownBudgets => "give up field ownership of the disruption budgets".into(),
+            Self::SlowDrains { finished, .. } if finished.is_empty() => "record whether Nodes are tainted, and the slow drains".into(),
+            Self::SlowDrains { finished, .. } => format!("count the slow drains that have finished: {}", finished.len()),
             Self::History { expired, .. } => format!("add to the history, and count {expired} expired nodes"),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
@@ -232,9 +162,7 @@ impl PoolWrite {
             }
             Self::SettleWindows { from, .. } => vec![Guard::Unanchored, Guard::Settled(from.as_deref())],
             Self::DropOrphans | Self::ForgetWriter => vec![Guard::Unanchored],
-            Self::Record(record) if record.starts() => vec![Guard::Recorded(&record.from), Guard::Open(record.at)],
-            Self::Record(record) => vec![Guard::Recorded(&record.from)],
-            Self::Budgets { .. } | Self::DisownBudgets => Vec::new(),
+            Self::SlowDrains { from, .. } => vec![Guard::Unchanged(keys::MARKS, from.as_deref())],
             Self::History { from, .. } => vec![Guard::Unchanged(keys::HISTORY, from.as_deref())],
             Self::Note { key, from, .. } => vec![Guard::Unchanged(key, from.as_deref())],
         }
@@ -249,16 +177,11 @@ impl PoolWrite {
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
             Self::NoteFailure { record, .. } => meta.annotation(keys::LAST_FAILURE) == Some(record),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
-            Self::Record(record) => meta.annotation(keys::MARKS) == record.to.text(),
+            Self::SlowDrains { to, .. } => meta.annotation(keys::MARKS) == to.as_deref(),
             Self::History { to, .. } => meta.annotation(keys::HISTORY) == Some(to),
             Self::Note { key, to, .. } => meta.annotation(key) == to.as_deref(),
-            Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } | Self::DisownBudgets => false,
+            Self::MirrorDraining { .. } | Self::DropOrphans => false,
         }
-    }
-
-    /// Whether applying this write would patch the NodePool.
-    pub fn changes(&self, pool: &NodePool) -> bool {
-        matches!(self.evaluate(pool, ""), Verdict::Patch(_))
     }
 
     /// Returns the patch that applies this write to the NodePool, or why none is sent. `pass` is the current pass's ID.
@@ -286,9 +209,9 @@ impl PoolWrite {
             Self::NoteFailure { record, .. } => Patch::of(meta).set(keys::LAST_FAILURE, record),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
             Self::ForgetWriter => Patch::of(meta).clear(keys::WRITTEN_BY),
-            Self::Record(record) => record.patch(meta),
-            Self::Budgets { entries } => budgets::replace(pool, entries),
-            Self::DisownBudgets => budgets::disown(pool),
+            Self::SlowDrains { to, finished, at, .. } => {
+                finish_slow_drains(meta, Patch::of(meta).note(meta, keys::MARKS, to.clone()), finished, *at)
+            }
             Self::History { to, expired, forced, .. } => add_to_history(meta, to, *expired, *forced),
             Self::Note { key, to, .. } => Patch::of(meta).note(meta, key, to.clone()),
         })
@@ -390,6 +313,21 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
     add_outcomes_to_history(meta, patch, [(claim, ended)], at)
 }
 
+/// Extends the patch to count these slow drains as successes. For `last-rotation-at`, a drain counts from its beginning if
+/// an attempt has failed since then, because it says nothing about the AMI of that attempt.
+fn finish_slow_drains(meta: &Meta, mut patch: Patch, finished: &[(String, SlowDrain)], at: Time) -> Patch {
+    let mut totals = Totals::of(meta).unwrap_or_default();
+    for (_, drain) in finished {
+        patch = count_outcome(meta, patch, &mut totals, Ended::Success, (Some(drain.deleted - drain.begun), Some(drain.deleted)), at);
+    }
+    let failed_at = meta.stamp(keys::LAST_FAILURE_AT).time();
+    if let Some(latest) = finished.iter().map(|(_, drain)| if Some(drain.deleted) < failed_at { drain.deleted } else { at }).max() {
+        let stored = meta.stamp(keys::LAST_ROTATION_AT).time().unwrap_or(latest);
+        patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(latest.max(stored).min(at)));
+    }
+    add_outcomes_to_history(meta, patch, finished.iter().map(|(claim, _)| (claim.as_str(), Ended::Success)), at)
+}
+
 /// Returns the `cooldowns` annotation with this success added and finished cooldowns removed, or `None` if it is empty.
 fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Option<String> {
     let mut successes = cooldowns(meta);
@@ -418,7 +356,7 @@ fn count_outcome(
         }
         Ended::Failure => &mut totals.outcomes.failure,
         Ended::Expired => &mut totals.outcomes.expired,
-        Ended::Unseen | Ended::Nothing => return patch,
+        Ended::Nothing => return patch,
     };
     *counter = counter.saturating_add(1);
     patch.set(keys::TOTALS, totals.to_annotation())
@@ -436,10 +374,8 @@ fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIte
             }
             Ended::Failure if aborted(meta).any(|name| name == claim) => history.current.aborted.add(claim, at),
             Ended::Failure => history.current.failed.add(claim, at),
-            Ended::Unseen => drop(history.deadlines.remove(claim)),
-            Ended::Nothing => history.record_end_of_mark(claim),
-            // Only its deadline tells whether Karpenter did it.
-            Ended::Expired => {}
+            // Only its deadline tells whether Karpenter has expired a node.
+            Ended::Expired | Ended::Nothing => {}
         }
     }
     patch.note(meta, keys::HISTORY, Some(history.into_annotation(&Unsolved::of(meta))))

@@ -1,15 +1,15 @@
 //! Advises how to limit the replacement of a NodePool's drifted nodes to the windows. All advice about drift comes from
 //! here.
 
-use super::{AgeThreshold, ReplacementMethod, Settings};
+use serde_json::{Value, json};
+
+use super::{AgeThreshold, Settings};
 use crate::api::{
-    budget::{self, NO_DRIFT, Obstacle},
-    karpenter::{NodeClaim, NodePool},
+    budget::{self, NO_DRIFT},
+    karpenter::{DRIFTED, NodeClaim, NodePool},
+    keys,
     safe_text::shell_word,
 };
-
-/// The merge patch that resets a NodePool's disruption budgets to Karpenter's default.
-pub const WITHOUT_BUDGETS: &str = r#"{"spec":{"disruption":{"budgets":null}}}"#;
 
 /// Returns the warning that changing `spec.template` makes all nodes drift, without a final period. It follows every
 /// advice to change the template. Karpenter hashes all of it except `requirements` (its `pkg/apis/v1/nodepool.go`).
@@ -17,30 +17,12 @@ pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
     let consequence = match remedy(pool, settings) {
         _ if keeps_nodes(pool, settings) => "the NodePool's disruption budget of 0 nodes keeps the existing nodes".into(),
         None => "every node of the NodePool drifts, and is replaced in the windows".into(),
-        Some(remedy) if is_forbidden(pool) => {
+        Some(remedy) if is_stopped(pool) => {
             format!("the NodePool's disruption budgets keep each node until it is due. To replace all in the windows, {remedy}")
         }
         Some(remedy) => format!("Karpenter replaces every node of the NodePool, at any hour. To limit that to the windows, first {remedy}"),
     };
     format!("After a change of spec.template, {consequence}")
-}
-
-/// The policy field that limits drift to the windows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Setting {
-    ReplaceDrifted,
-    DriftInWindows,
-    /// Neither works, because EKS owns the disruption budgets of its built-in NodePools.
-    None,
-}
-
-/// Returns the policy field that best limits drift to the windows, for this NodePool and replacement method.
-pub fn recommended_setting(pool: &NodePool, by: ReplacementMethod) -> Setting {
-    match by {
-        _ if is_built_in(pool) => Setting::None,
-        ReplacementMethod::Placeholder if pool.spec.replicas.is_none() => Setting::ReplaceDrifted,
-        ReplacementMethod::Placeholder | ReplacementMethod::Karpenter => Setting::DriftInWindows,
-    }
 }
 
 /// The label of the two built-in NodePools of EKS Auto Mode.
@@ -58,39 +40,40 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     if is_built_in(pool) {
         return Some("move the Pods to a custom NodePool, because EKS manages the disruption budgets of this one".into());
     }
-    let obstacle = budget::obstacle(pool);
-    let mut changes: Vec<String> = Vec::new();
-    if let Some(Obstacle::PutBack(_)) = obstacle {
-        changes.push("remove these entries from the NodePool's manifest".into());
+    if pool.spec.replicas.is_some() {
+        let is_scheduled = budget::of_others(pool).iter().any(|entry| entry["schedule"].is_string() && budget::limits_drift(entry));
+        let advice = "block drift only between the windows, with the scheduled disruption budgets that `noderotation init` prints";
+        return (!is_scheduled || is_stopped(pool)).then(|| advice.into());
     }
-    let works_already = settings.drift_in_windows && obstacle.is_none() && !is_forbidden(pool);
-    if !works_already && recommended_setting(pool, settings.by) == Setting::ReplaceDrifted {
-        changes.extend(
-            (!is_forbidden(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, next to {}", describe_other_budgets(pool))),
-        );
-        changes.extend((!settings.replace_drifted).then(|| advise_setting("replaceDrifted", settings)));
-    } else {
-        match obstacle {
-            Some(Obstacle::Owned(owner)) if is_manual_edit(&owner) => changes.push(format!(
-                "remove the budgets that {owner} owns with `kubectl patch nodepool {} --type=merge -p '{WITHOUT_BUDGETS}'`, and add \
-                 yours again after a pass has added its entries",
-                shell_word(&pool.metadata.name)
-            )),
-            Some(Obstacle::Owned(_)) => changes.push("remove spec.disruption.budgets from the NodePool's manifest".into()),
-            Some(Obstacle::Full) => changes.push("remove two entries from spec.disruption.budgets".into()),
-            Some(Obstacle::PutBack(_)) | None if is_forbidden(pool) => {
-                changes.push("remove the disruption budget that blocks drift".into())
-            }
-            Some(Obstacle::PutBack(_)) | None => {}
-        }
-        changes.extend((!settings.drift_in_windows).then(|| advise_setting("driftInWindows", settings)));
-    }
+    let budget =
+        (!is_stopped(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, next to {}", describe_other_budgets(pool)));
+    let setting = (!settings.replace_drifted).then(|| "set replaceDrifted: true in the policy".to_owned());
+    let changes = Vec::from_iter(budget.into_iter().chain(setting));
     (!changes.is_empty()).then(|| changes.join(", and "))
 }
 
-/// Returns whether `replaceDrifted` can work: it needs placeholders, which get no node in a static NodePool.
-pub fn can_replace(pool: &NodePool, settings: &Settings) -> bool {
-    settings.by == ReplacementMethod::Placeholder && pool.spec.replicas.is_none()
+/// Returns the NodePool's disruption budgets with the drift budget, and without the entries of earlier versions.
+pub fn with_drift_budget(pool: &NodePool) -> Vec<Value> {
+    let drift_budget = (!is_forbidden(pool)).then(|| json!({"nodes": "0", "reasons": [DRIFTED]}));
+    drift_budget.into_iter().chain(budget::of_others(pool)).collect()
+}
+
+/// Returns the shell command that sets these disruption budgets in a NodePool whose list an earlier version has managed.
+///
+/// It leaves the list without a field manager. Any other would make a server-side apply conflict, and Flux reverts what
+/// the managers of kubectl own. That takes a second patch, because each change of the list takes ownership again.
+pub fn handover_command(pool: &NodePool, budgets: &[Value]) -> String {
+    let (name, manager) = (shell_word(&pool.metadata.name), keys::PROGRAM);
+    // The record of the first versions can list an entry that equals the drift budget.
+    let patch = json!({"metadata": {"annotations": {keys::DRIFT_BUDGETS: null}}, "spec": {"disruption": {"budgets": budgets}}});
+    // A message quotes the command in backticks, and a schedule can contain any character.
+    let patch = patch.to_string().replace('`', "\\u0060");
+    let others = format!("{{metadata: {{managedFields: [.metadata.managedFields[] | select(.manager != \"{manager}\")]}}}}");
+    format!(
+        "kubectl patch nodepool {name} --field-manager={manager} --type=merge -p {} && kubectl patch nodepool {name} --type=merge -p \
+         \"$(kubectl get nodepool {name} -o json --show-managed-fields | jq '{others}')\"",
+        shell_word(&patch)
+    )
 }
 
 /// Returns whether the user's disruption budgets block drift at all times.
@@ -98,9 +81,9 @@ pub fn is_forbidden(pool: &NodePool) -> bool {
     budget::forbidding(&budget::of_others(pool)).is_some()
 }
 
-/// Returns whether that is so, or noderotation's own budget blocks drift for as long as the NodePool has a successor.
+/// Returns whether that is so, or the entries of an earlier version block it.
 pub fn is_stopped(pool: &NodePool) -> bool {
-    is_forbidden(pool) || (pool.successor().is_some() && budget::has_ours(pool))
+    is_forbidden(pool) || budget::has_ours(pool)
 }
 
 /// Returns whether the NodePool's nodes are meant to stay even if they drift: they never expire, and a disruption budget
@@ -118,23 +101,8 @@ pub fn keeps_node(pool: &NodePool, settings: &Settings, claim: &NodeClaim) -> bo
     claim.spec.expire_after().is_none() && keeps_nodes(pool, settings)
 }
 
-/// Whether the field manager is a tool for manual edits, so that there is no manifest to change.
-fn is_manual_edit(manager: &str) -> bool {
-    ["kubectl-edit", "kubectl-patch", "k9s"].contains(&manager)
-}
-
-/// Returns the advice to enable `field` in the policy, in place of the other drift setting if that is on.
-fn advise_setting(field: &str, settings: &Settings) -> String {
-    let other = match (settings.drift_in_windows, settings.replace_drifted) {
-        (true, _) => ", instead of driftInWindows",
-        (_, true) => ", instead of replaceDrifted",
-        _ => "",
-    };
-    format!("set {field}: true in the policy{other}")
-}
-
 /// Returns a phrase for the budgets to keep next to a new entry. A list in a manifest replaces the default, so that is
 /// named.
 fn describe_other_budgets(pool: &NodePool) -> &'static str {
-    if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
+    if budget::is_default(budget::all(pool)) { "the default {nodes: 10%}" } else { "its other entries" }
 }

@@ -113,7 +113,7 @@ impl Blocker {
             _ if event.is(Reason::AwaitingJobs) => return None,
             Shown::Unread | Shown::Held => Bucket::Held,
             Shown::Gate if self.kind == BlockerKind::Refused => Bucket::Unwritable,
-            Shown::Error | Shown::Gate | Shown::Karpenter | Shown::Quiet => return None,
+            Shown::Error | Shown::Gate | Shown::Quiet => return None,
         };
         Some((&event.subject, bucket))
     }
@@ -133,12 +133,6 @@ impl Blockers {
     /// Returns the gates: the blockers that prevent every start in the NodePool.
     pub fn gates(&self) -> impl Iterator<Item = &Blocker> {
         self.stopping(Act::Start).filter(|blocker| blocker.closes_pool())
-    }
-
-    /// Returns the blocker that requires removing the marks that Karpenter hasn't acted on, preferring one that rules
-    /// out marks altogether.
-    pub fn against_marks(&self) -> Option<&Blocker> {
-        self.stopping(Act::KeepMark).min_by_key(|blocker| !blocker.stops(Act::GoByMarks))
     }
 }
 

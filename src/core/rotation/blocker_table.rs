@@ -5,20 +5,15 @@
 pub enum Act {
     /// Starting a rotation.
     Start,
-    /// Making another attempt at a rotation by placeholder.
+    /// Making another attempt at a rotation.
     Retry,
-    /// Keeping the marks that wait for Karpenter, and adding new ones.
-    KeepMark,
-    /// Replacing due nodes with marks instead of placeholders. Due nodes are tainted meanwhile.
-    GoByMarks,
-    /// Opening noderotation's NodePool disruption budget, so that Karpenter replaces drifted nodes. Drift has no
-    /// deadline, so no hold is overridden for it.
-    OpenDrift,
+    /// Tainting the nodes that the open window will replace.
+    Taint,
     /// Deleting the old NodeClaim in a pass.
     Drain,
     /// Any node launch by Karpenter.
     Launch,
-    /// Keeping a rotation by placeholder that isn't draining yet. If this is prevented, the rotation is rolled back at
+    /// Keeping a rotation that isn't draining yet. If this is prevented, the rotation is rolled back at
     /// once.
     KeepRotation,
 }
@@ -57,12 +52,11 @@ pub enum Override {
 pub enum Then {
     /// The node is treated as not blocked.
     Lifted,
-    /// The node is replaced in the turn of a held node, with a placeholder or a mark.
+    /// The node is replaced in the turn of a held node.
     GoesLast,
-    /// The node is replaced with a placeholder, because Karpenter would drain it without a replacement. The
-    /// drain waits for its Pods, which end by themselves.
+    /// The node is replaced in the turn of a held node. The drain waits for its Pods, which end by themselves.
     AwaitsPods,
-    /// The node is replaced with a placeholder, but only a `terminationGracePeriod` ends the drain. Without
+    /// The node is replaced, but only a `terminationGracePeriod` ends the drain. Without
     /// one, the node is only cordoned.
     NeedsGrace,
 }
@@ -96,13 +90,11 @@ pub enum Shown {
     Gate,
     /// The node counts as held.
     Held,
-    /// The NodePool is waiting for Karpenter.
-    Karpenter,
     /// It is reported only by its own Event, if it has one.
     Quiet,
 }
 
-/// A check of one node that can find holds. Starts, marks, drift and drains each run the checks whose holds can stop
+/// A check of one node that can find holds. Starts, retries and drains each run the checks whose holds can stop
 /// them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
@@ -172,44 +164,43 @@ const SEE_STUCK: &str = "See [DrainStuck](#noderotationdrainstuck)";
 const NOT_BACK: &str = "Wait: the Pods moved by the last drain have not [recovered](rules.md#the-wait-for-moved-pods) yet";
 const SEE_NOT_BACK: &str = "See [WorkloadNotBack](#noderotationworkloadnotback)";
 const READ_LOG: &str = "Fix the object that the pass reports in its log";
-const RAISE_BUDGET: &str = "Fix the nodes that are not Ready, or raise `spec.disruption.budgets`";
 const NOTHING: &str = "Nothing";
 
 // Columns: kind, name, how it is reported, what it stops, what overrides it, how it ends, check, remedy.
 blockers! {
-    Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
+    Conflict, "conflict", Gate, [Start, Retry, Taint, Drain, KeepRotation], Never, ByRepair, None,
         CORRECT_POLICY;
-    InvalidPolicy, "invalid-policy", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
+    InvalidPolicy, "invalid-policy", Gate, [Start, Retry, Taint, Drain, KeepRotation], Never, ByRepair, None,
         CORRECT_POLICY;
-    Finding, "finding", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
-    Suspended, "suspended", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, ByChoice, None,
+    Finding, "finding", Gate, [Start, Retry, Taint], Never, ByRepair, None, CORRECT_POLICY;
+    Suspended, "suspended", Gate, [Start, Retry, Taint, Drain], Never, ByChoice, None,
         "Set `spec.suspend: false` in the policy";
-    Deleting, "deleting", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByChoice, None, SEE_POOL;
-    PoolNotReady, "pool-not-ready", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByRepair, None, SEE_POOL;
-    StaticPool, "static-pool", Gate, [Start, Retry, KeepMark, GoByMarks], Never, ByChoice, None, SEE_POOL;
+    Deleting, "deleting", Gate, [Start, Retry, Taint, Launch], Never, ByChoice, None, SEE_POOL;
+    PoolNotReady, "pool-not-ready", Gate, [Start, Retry, Taint, Launch], Never, ByRepair, None, SEE_POOL;
+    StaticPool, "static-pool", Gate, [Start, Retry, Taint], Never, ByChoice, None, SEE_POOL;
     StillDraining, "still-draining", Gate, [Start], Never, Soon, None, SEE_STUCK;
     StuckDrains, "stuck-drains", Gate, [Start], Never, ByItself, None, SEE_STUCK;
     MaxInFlight, "max-in-flight", Gate, [Start], Never, Soon, None, OTHER_POOLS;
-    WindowClosed, "window-closed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, Routinely, None,
+    WindowClosed, "window-closed", Gate, [Start, Retry, Taint], Never, Routinely, None,
         "Wait, add a maintenance window, or run `open POOL --for 2h`";
-    Blackout, "blackout", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, AtItsTime, None,
+    Blackout, "blackout", Gate, [Start, Retry, Taint], Never, AtItsTime, None,
         "Wait, or shorten the [blackout](policies.md#blackouts) in the policy";
-    Frozen, "frozen", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, AtItsTime, None,
+    Frozen, "frozen", Gate, [Start, Retry, Taint, Drain], Never, AtItsTime, None,
         "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
     Cooldown, "cooldown", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Routinely, None,
         "Wait, or lower `surge.cooldownAfter`";
-    FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[RequestedSinceFailure, RequestedForRepair], Lifted),
+    FailurePause, "failure-pause", Gate, [Start, Retry], To(&[RequestedSinceFailure, RequestedForRepair], Lifted),
         AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
     Settling, "settling", Gate, [Start, Retry], To(&[RequestedForRepair], Lifted), Soon, None, NOT_BACK;
-    Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[LastMoment], Lifted), ByItself, None,
+    Paused, "paused", Gate, [Start, Retry, Taint, Drain], To(&[LastMoment], Lifted), ByItself, None,
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
-    QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[LastMoment], Lifted), ByRepair, None,
+    QueryFailed, "query-failed", Gate, [Start, Retry, Taint, Drain], To(&[LastMoment], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
     // No deadline overrides this. One window would move the Pods of a whole week's expirations onto bad nodes.
-    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Failing], Lifted),
+    NewNodesBad, "new-nodes-bad", Gate, [Start, Taint, Drain], To(&[Requested, Failing], Lifted),
         ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
-    Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
+    Headroom, "headroom", Gate, [Start, Retry, Taint], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
     Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None,
         "If there is a `RequirementDropped` Event, lower `minValues` to 1";
@@ -221,30 +212,30 @@ blockers! {
     SharedBudget, "shared-budget", Gate, [Start], To(&[Requested, LastChance], Lifted), Soon, None, OTHER_POOLS;
 
     // The last chance only overrides this from the hold's `until` on, because the forced drain would kill Jobs.
-    Work, "Protected Pods that end by themselves", Held, [Start, Retry, KeepMark, Drain],
+    Work, "Protected Pods that end by themselves", Held, [Start, Retry, Drain],
         To(&[Requested, LastChance], AwaitsPods), ByItself, Some(Pods), SEE_HELD;
-    Protection, "A PodDisruptionBudget, a protected Pod or a local volume", Held, [Start, Retry, KeepMark, Drain],
+    Protection, "A PodDisruptionBudget, a protected Pod or a local volume", Held, [Start, Retry, Drain],
         To(&[Requested, LastChance], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
-    WorkloadLate, "A moved workload is late", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
+    WorkloadLate, "A moved workload is late", Quiet, [Start, Retry, Drain],
         To(&[Requested], Lifted), Soon, Some(Workloads), NOT_BACK;
-    WorkloadNotBack, "A moved workload isn't back after `settleTimeout`", Held, [Start, Retry, KeepMark, OpenDrift, Drain],
+    WorkloadNotBack, "A moved workload isn't back after `settleTimeout`", Held, [Start, Retry, Drain],
         To(&[Requested, LastMoment], GoesLast), ByItself, Some(Workloads), SEE_NOT_BACK;
-    NotAvailable, "A moved Pod has not been Ready for `minReadySeconds` yet", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
+    NotAvailable, "A moved Pod has not been Ready for `minReadySeconds` yet", Quiet, [Start, Retry, Drain],
         To(&[Requested, LastMoment], Lifted), Soon, Some(Workloads), NOTHING;
     // While the moved Pods are healthy, a request only overrides this from the hold's `until` on.
-    WorkloadMoving, "Our own drains move other Pods of a small workload", Quiet, [Start, Retry, KeepMark, Drain],
+    WorkloadMoving, "Our own drains move other Pods of a small workload", Quiet, [Start, Retry, Drain],
         To(&[Requested], Lifted), Soon, Some(Replicas), NOTHING;
-    WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, KeepMark, Drain],
+    WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, Drain],
         To(&[Requested, LastMoment], Lifted), Soon, Some(Replicas), NOTHING;
-    WorkloadDown, "A workload misses a Pod, and half or fewer would be left", Held, [Start, Retry, KeepMark, Drain],
+    WorkloadDown, "A workload misses a Pod, and half or fewer would be left", Held, [Start, Retry, Drain],
         To(&[Requested, LastMoment], GoesLast), ByItself, Some(Replicas), "Contact the owner of the Pod in the `NodeHeld` Event";
-    WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
+    WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, Drain],
         To(&[Requested, LastMoment, TwoWindows], GoesLast), ByRepair, Some(Replicas), READ_EVENT;
     // No deadline overrides this. The drain would cause an outage or cost a majority, and the expiration would also happen
     // without noderotation.
-    LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
+    LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, Drain],
         To(&[Requested], GoesLast), ByItself, Some(Replicas), SEE_NOT_BACK;
-    CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, OpenDrift, Drain],
+    CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, Drain],
         To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     DaemonSetNotReady, "A DaemonSet isn't Ready on the new node", Quiet, [Drain],
         To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
@@ -261,51 +252,41 @@ blockers! {
         Never, ByRepair, Some(Pods), READ_LOG;
     FitsNoNewNode, "A Pod fits no new node", Held, [Start, Retry], Never, ByRepair, Some(Placement), SEE_HELD;
     InvalidObject, "An object has a value that can't be used", Error, [Start, Retry], Never, ByRepair, None, READ_LOG;
-    AlreadyDrifted, "The node is drifted, and needs no mark", Karpenter, [Start], To(&[LastChance], Lifted), Soon, None, NOTHING;
     Disrupting, "Karpenter is replacing the node", Quiet, [Start, Drain], Never, Soon, None, NOTHING;
     OwnDrains, "Nodes in flight use up a PodDisruptionBudget", Quiet, [Start], To(&[Requested, LastChance], Lifted), Soon, None, NOTHING;
     ShortageRetry, "Another node is trying to get the same scarce capacity", Quiet, [Start], Never, Soon, None, NOTHING;
     // Many drains behind one PodDisruptionBudget would outlast their grace periods.
     OtherSlots, "Rotations in other slots use up a PodDisruptionBudget", Quiet, [Start], To(&[LastMoment], Lifted), Soon, None, NOTHING;
-    // A mark is quicker than a placeholder, even after this wait.
-    MovedByMarks, "With `by: Karpenter`, moved Pods use up a PodDisruptionBudget", Quiet, [Start], Never, Soon, None, NOTHING;
-
-    NotByKarpenter, "The policy lacks `by: Karpenter`", Quiet, [KeepMark, GoByMarks], Never, ByChoice, None, NOTHING;
-    MarksIgnored, "Karpenter ignores marks", Quiet, [KeepMark, GoByMarks], Never, ByItself, None, "See [MarkIgnored](#noderotationmarkignored)";
-    EndlessDrift, "New nodes drift, too", Quiet, [KeepMark, GoByMarks, OpenDrift], Never, ByItself, None,
+    EndlessDrift, "New nodes drift, too", Quiet, [Taint], Never, ByItself, None,
         "See [EndlessDrift](#noderotationendlessdrift)";
-    DriftForbidden, "The NodePool's budgets allow no drift", Quiet, [KeepMark, GoByMarks], Never, ByChoice, None, RAISE_BUDGET;
-    BudgetUsedUp, "Unready or hanging nodes use those budgets up", Quiet, [KeepMark, GoByMarks], Never, ByRepair, None, RAISE_BUDGET;
-    WindowCloses, "The window closes soon", Quiet, [KeepMark], Never, Routinely, None, NOTHING;
-    PolicyUnreadable, "A policy or its selector can't be read", Quiet, [OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
 
-    TimeToAct, "time-to-act", Gate, [Start, Retry, KeepMark, OpenDrift], To(&[LastMoment, RequestedForRepair], Lifted), AtItsTime, None,
+    TimeToAct, "time-to-act", Gate, [Start, Retry], To(&[LastMoment, RequestedForRepair], Lifted), AtItsTime, None,
         "[Check the AMI](#noderotationworkloadnotback) before rotations resume";
     // The stop takes the rest of the window and wakes nobody, so a node in its last window would only lose time by it.
-    TwoFailedRollouts, "Two rollouts in a row have failed", Quiet, [Start, OpenDrift, Drain],
+    TwoFailedRollouts, "Two rollouts in a row have failed", Quiet, [Start, Drain],
         To(&[Requested, LastMoment, LastChance], Lifted), Soon, None, NOTHING;
-    TwoOutages, "Two drains have left workloads without a Ready Pod", Quiet, [Start, OpenDrift, Drain],
+    TwoOutages, "Two drains have left workloads without a Ready Pod", Quiet, [Start, Drain],
         To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
-    NewNodesUnchecked, "The new nodes or moved workloads can't be checked", Quiet, [Start, OpenDrift, Drain],
+    NewNodesUnchecked, "The new nodes or moved workloads can't be checked", Quiet, [Start, Drain],
         To(&[Requested, LastMoment], Lifted), Soon, None, NOTHING;
     NewNodeUnhealthy, "EKS reports a fault on the new node", Quiet, [Drain],
         To(&[Requested, LastMoment, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     // No deadline overrides the following holds. A last chance can be a week before the deadline, and one window would then
     // lose several Pods or volumes for good.
-    PodPinned, "A Pod selects its node by name", Held, [Start, Retry, KeepMark, Drain],
+    PodPinned, "A Pod selects its node by name", Held, [Start, Retry, Drain],
         To(&[Requested], GoesLast), ByChoice, Some(Replicas), SEE_HELD;
-    LocalVolume, "A local volume", Held, [Start, Retry, KeepMark, Drain],
+    LocalVolume, "A local volume", Held, [Start, Retry, Drain],
         To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
-    NoOwner, "A protected Pod has no owner", Held, [Start, Retry, KeepMark, Drain],
+    NoOwner, "A protected Pod has no owner", Held, [Start, Retry, Drain],
         To(&[Requested], NeedsGrace), ByChoice, Some(Pods), SEE_HELD;
-    UnusedVolume, "A local volume has no Pod on its node", Held, [Start, Retry, KeepMark, Drain],
+    UnusedVolume, "A local volume has no Pod on its node", Held, [Start, Retry, Drain],
         To(&[Requested], GoesLast), ByChoice, Some(Pods), SEE_HELD;
-    PodSkewed, "A Pod's spread by zone forbids the zone of its volume", Held, [Start, Retry, KeepMark, Drain],
+    PodSkewed, "A Pod's spread by zone forbids the zone of its volume", Held, [Start, Retry, Drain],
         To(&[Requested], GoesLast), ByChoice, Some(Replicas), SEE_HELD;
     // A request retries the rollout instead. An eviction would remove a Pod whose successor is known to fail.
     FailedRollout, "A rollout from the node has failed", Held, [Start, Retry, Drain],
         Never, ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
-    Successor, "successor", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, Launch], Never, ByRepair, None,
+    Successor, "successor", Gate, [Start, Retry, Taint, Drain, Launch], Never, ByRepair, None,
         "Correct the NodePool's [successor](guides/move.md), as the message says";
 }
 

@@ -3,7 +3,7 @@
 //! | Stage | Question | Answer |
 //! |---|---|---|
 //! | `observe` | What is the state of the NodePool? | A `PoolState`, which never changes afterwards |
-//! | `select` | Which method replaces this candidate? | A `Choice`. `plan` asks for one candidate at a time |
+//! | `select` | Can this candidate start? | A `Choice`. `plan` asks for one candidate at a time |
 //! | `plan` | Which writes follow? | The NodePool's [`Step`] |
 //! | `admit` | Does the cluster have a slot for it? | The same steps, some without their start |
 
@@ -92,7 +92,7 @@ impl<'a> Draft<'a> {
         schedules: &'a Schedules,
         is_selected: &'a (dyn Fn(&str) -> bool + Sync),
     ) -> Self {
-        let in_flight = cluster::in_flight(view, records, config);
+        let in_flight = cluster::in_flight(records, config);
         let outdated = view.pools.keys().cloned().collect();
         Self { records, config, schedules, is_selected, in_flight, plans: BTreeMap::new(), queue: Queue::default(), outdated }
     }

@@ -144,7 +144,7 @@ pub(super) fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool 
     is_hanging(context, claim.metadata.deletion_timestamp) || is_stuck(context, claim)
 }
 
-/// Returns whether an overlong drain by placeholder should release its slot now: other nodes would otherwise expire, or
+/// Returns whether an overlong drain should release its slot now: other nodes would otherwise expire, or
 /// its node is held and at its last chance. Such a node is replaced first, and its drain would take the whole window.
 pub(super) fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     if !is_overlong(context, claim) {
@@ -168,16 +168,16 @@ pub(super) fn is_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bo
     Ok(remedy::blocking_drain(context, claim).iter().any(|held| held.holds.iter().any(|hold| !awaits_moved_pods(held.pod, hold.cause))))
 }
 
-/// Returns the NodeClaims that are draining after a rotation by placeholder and still occupy a slot, even if the
+/// Returns the NodeClaims that are draining after a rotation and still occupy a slot, even if the
 /// NodePool no longer lists their rotation.
 pub(super) fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
     let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
     context.claims.iter().copied().filter(is_draining).filter(|claim| !has_released_slot(context, &claim.metadata.name))
 }
 
-/// Returns whether a drain by placeholder has released its slot. The record of marks tracks it from then on.
+/// Returns whether a drain has released its slot. The record of slow drains tracks it from then on.
 pub(super) fn has_released_slot(context: &PoolContext<'_>, claim: &str) -> bool {
-    context.policy.is_some() && context.marks.claims.get(claim).is_some_and(|mark| mark.is_by_placeholder())
+    context.policy.is_some() && context.slow_drains.claims.contains_key(claim)
 }
 
 /// Returns the writes that remove `do-not-disrupt` from the node's Pods that have opted in to that. They must be sent

@@ -8,7 +8,7 @@ use crate::{
         meta::Meta,
     },
     rotation::blocker_table::BlockerKind,
-    schedule::findings::Finding,
+    schedule::findings::{Code, Finding},
 };
 
 /// The prefix of a message that identifies a Node by its NodeClaim's name. `status` shows the Node's name instead.
@@ -119,7 +119,14 @@ impl Notice {
     /// Builds the Event that reports a finding on a NodePool.
     pub fn of_finding(finding: &Finding, pool: &Meta) -> Self {
         let kind = if finding.code.is_only_a_pace() { Kind::Normal } else { Kind::Warning };
-        Self::from_parts(finding.code.name(), kind, Lasting::Condition, Regarding::pool(pool), &pool.name, finding.message.clone())
+        let message = match finding.code {
+            // The command can exceed the length of an Event.
+            Code::UpgradeIncomplete => {
+                format!("The upgrade is incomplete: `noderotation status {}` prints the remaining commands", pool.name)
+            }
+            _ => finding.message.clone(),
+        };
+        Self::from_parts(finding.code.name(), kind, Lasting::Condition, Regarding::pool(pool), &pool.name, message)
     }
 
     fn from_parts(reason: &'static str, kind: Kind, lasting: Lasting, regarding: Regarding, pool: &str, message: String) -> Self {

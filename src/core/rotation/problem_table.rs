@@ -77,11 +77,10 @@ problems! {
     NoLaunches, [NeedsYou], Some("ActionNeeded"), [];
     CapacityShortage, [NeedsYou], Some("ActionNeeded"), [];
     QueryFailed, [NeedsYou, Notes], Some("NeedsRepair"), [];
-    MarkIgnored, [NeedsYou, Notes], Some("MarkIgnored"), [];
-    DriftNotHeld, [NeedsYou, Notes], Some("DriftNotHeld"), [];
     EndlessDrift, [NeedsYou, Notes], Some("EndlessDrift"), [];
     DriftStalled, [NeedsYou, Notes], Some("DriftStalled"), [];
     Ungoverned, [NeedsYou], Some("ActionNeeded"), [];
+    UpgradeIncomplete, [NeedsYou], Some("ActionNeeded"), [];
 
     NotChecked, [Warnings], None, [];
     VolumesUnlisted, [Warnings], None, [];
@@ -102,8 +101,6 @@ problems! {
     RestartPending, [Notes], None, [OfPool(Restart)];
     PausedByQuery, [Notes], None, [];
     PauseOverridden, [Notes], None, [];
-    DisruptionBlocked, [Notes], None, [];
-    BudgetKept, [Notes], None, [];
     DriftedNodesKept, [Notes], None, [];
     Moving, [Notes], None, [];
     NodesUnchecked, [Notes], None, [OfPool(Outage)];

@@ -22,9 +22,9 @@ use crate::{
         anchors::Anchor,
         encoded::Encoded,
         history::{History, Unsolved},
-        marks::Marks,
         moved::{Drained, Moved},
         rejections::Rejections,
+        slow_drains::SlowDrains,
         totals::Totals,
         watch::Watch,
     },
@@ -57,12 +57,12 @@ struct ParsedHistory {
 
 /// The parsed annotations of one NodePool.
 pub struct OfPool {
-    /// The rotations by placeholder, oldest first.
+    /// The rotations, oldest first.
     pub anchors: Vec<Anchor>,
     /// How many of them have a slot. They come first, and the others only wait for their Jobs.
     pub taken_slots: usize,
-    /// The replacements that Karpenter carries out.
-    pub marks: Encoded<Marks>,
+    /// The drains that have released their slot.
+    pub slow_drains: Encoded<SlowDrains>,
     /// The workloads that drains have moved, and the canary.
     pub moved: Encoded<Moved>,
     /// The counters, or `None` if they can't be parsed.
@@ -94,7 +94,7 @@ pub fn read(view: &View) -> Records {
     for entry in pools.values().flat_map(|stored| &stored.moved.earlier) {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
     }
-    let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
+    let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.slow_drains)));
     let rejecting = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::REJECTIONS).is_some());
     let rejections = rejecting.map(|(name, pool)| (name.clone(), Rejections::read(&pool.metadata))).collect();
     let recording = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::HISTORY).is_some());
@@ -103,7 +103,7 @@ pub fn read(view: &View) -> Records {
 }
 
 impl Records {
-    /// Returns the names of the NodeClaims that are being rotated with a placeholder, in all NodePools.
+    /// Returns the names of the NodeClaims that are being rotated, in all NodePools.
     pub fn anchored(&self) -> impl Iterator<Item = &str> {
         self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
     }
@@ -153,7 +153,7 @@ impl Records {
 }
 
 impl OfPool {
-    /// Whether this NodeClaim is being rotated with a placeholder.
+    /// Whether this NodeClaim is being rotated.
     pub fn is_anchored(&self, claim: &str) -> bool {
         self.anchors.iter().any(|anchor| anchor.claim == claim)
     }
@@ -165,7 +165,7 @@ impl OfPool {
         Self {
             taken_slots: in_slots.len(),
             anchors: [in_slots, waits].concat(),
-            marks: Encoded::found(pool.annotation(keys::MARKS), Marks::of(pool)),
+            slow_drains: SlowDrains::read(pool),
             moved: Moved::read(pool),
             totals: Totals::of(pool).ok(),
         }

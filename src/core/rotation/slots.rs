@@ -1,11 +1,9 @@
-//! Decides how many nodes can be replaced at once. A slot is room for one more rotation. [`count`] has the limits on
+//! Decides how many nodes can be replaced at once. A slot is room for one more rotation. [`surge`] has the limits on
 //! the number of slots, and [`starts`] has those that depend on the node.
 
 pub(super) mod canary;
 pub(crate) mod cluster;
-pub(crate) mod count;
 pub(crate) mod limits;
-pub(crate) mod nodepool_budget;
 pub(crate) mod pace;
 mod pdb;
 pub(crate) mod starts;

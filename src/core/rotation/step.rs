@@ -27,18 +27,13 @@ pub use wait::{Awaited, Wait};
 pub struct Step {
     /// The update of the NodePool's history, which no other write depends on. Forecasts and commands have none.
     pub history: Option<Box<Entry>>,
-    /// Bookkeeping, and all writes that stop Karpenter. Each write is independent of the others.
+    /// The bookkeeping, in which each write is independent of the others.
     pub before: Vec<Planned>,
     /// The writes of each rotation in [`Assessment::in_flight`]. A write is only sent if the earlier ones in its list
     /// succeeded, and the start only if all lists did.
     pub running: Vec<Vec<Planned>>,
-    /// The rotations that start in this pass.
+    /// The rotation that starts in this pass.
     pub start: Option<Start>,
-    /// Writes that launch nodes in advance for marked NodeClaims. They and `opening` are skipped if an earlier write
-    /// failed.
-    pub after: Vec<Planned>,
-    /// The write that widens the NodePool disruption budget for drift.
-    pub opening: Option<Opening>,
     pub assessment: Box<Assessment>,
     pub action: Action,
     /// A sentence that describes the action.
@@ -65,24 +60,13 @@ pub struct Entry {
     pub events: Vec<Notice>,
 }
 
-/// The start of one rotation by placeholder, or of several by Karpenter.
+/// The start of one rotation. It takes a slot, even for a wait for Jobs, because the pass could be killed halfway.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Start {
-    /// The most urgent of the nodes that start.
     pub candidate: Candidate,
-    /// The number of slots that it takes. A wait for Jobs takes one in this pass only, which could be killed halfway.
-    pub slots: usize,
-    /// What these nodes need of each PDB and workload, out of what the rotations in flight leave.
+    /// What its node needs of each PDB and workload, out of what the rotations in flight leave.
     pub shares: Shares,
     pub command: Command,
-}
-
-/// The write that lets Karpenter replace more drifted nodes. Karpenter reacts at once, so it is sent last.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Opening {
-    /// The number of `--max-in-flight` slots that it takes.
-    pub slots: usize,
-    pub write: Planned,
 }
 
 /// The next action of one rotation, with its writes, Events and wait.
@@ -115,14 +99,9 @@ impl Step {
         self.running.iter().flatten().chain(start)
     }
 
-    /// Returns the writes that are sent after those of the rotations.
-    pub fn last_writes(&self) -> impl Iterator<Item = &Planned> {
-        self.after.iter().chain(self.opening.iter().map(|opening| &opening.write))
-    }
-
     /// Returns all writes in order, except the update of the history.
     pub fn writes(&self) -> impl Iterator<Item = &Planned> {
-        self.before.iter().chain(self.effects()).chain(self.last_writes())
+        self.before.iter().chain(self.effects())
     }
 
     /// Returns the Events of the start, followed by the step's other Events.
@@ -134,13 +113,13 @@ impl Step {
     /// Returns the part of this step that is safe to perform when the clock can't be trusted; `None` if no part is.
     ///
     /// A rotation that has started needs no window, and a wrong time can only roll it back early. But a wrong time
-    /// could end a freeze, start a retry, open a NodePool disruption budget, or allow a deletion without a replacement.
+    /// could end a freeze, start a retry, or allow a deletion without a replacement.
     pub fn without_clock(&self) -> Option<Self> {
         let has_begun = |flight: &InFlight| matches!(flight.state, State::Pending | State::Draining);
         let is_safe = |flight: &InFlight| match flight.next {
             Action::Complete | Action::Rollback | Action::AwaitDrain => true,
             Action::AwaitSurge | Action::Drain => has_begun(flight) && self.assessment.freeze_until.is_none(),
-            Action::Idle | Action::Ungoverned | Action::Gated | Action::Undecided | Action::AwaitKarpenter => false,
+            Action::Idle | Action::Ungoverned | Action::Gated | Action::Undecided => false,
             Action::Start | Action::ForcefulFallback | Action::Retry => false,
             Action::Account | Action::Release | Action::Expire | Action::GovernanceLost => false,
         };
@@ -148,12 +127,12 @@ impl Step {
         safe.assessment.in_flight.iter().any(is_safe).then_some(Self { before: Vec::new(), ..safe })
     }
 
-    /// Returns a copy that keeps only the bookkeeping, and the writes of the rotations by placeholder that `is_wanted`
+    /// Returns a copy that keeps only the bookkeeping, and the writes of the rotations that `is_wanted`
     /// selects. It starts nothing.
     pub fn only(&self, is_wanted: impl Fn(&InFlight) -> bool) -> Self {
         let flights = self.assessment.in_flight.iter().zip(&self.running);
         let running = flights.map(|(flight, writes)| if is_wanted(flight) { writes.clone() } else { Vec::new() }).collect();
-        Self { history: None, running, start: None, after: Vec::new(), opening: None, ..self.clone() }
+        Self { history: None, running, start: None, ..self.clone() }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Builds the placeholder Pod for both methods: its size, its affinity, and the writes that create and delete it.
+//! Builds the placeholder Pod: its size, its affinity, and the writes that create and delete it.
 
 use crate::{
     api::karpenter::NodeClaim,

@@ -8,13 +8,7 @@ use crate::{
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
     headroom::headroom,
-    policy::ReplacementMethod,
-    rotation::{
-        blocker_table::{Act, BlockerKind},
-        context::PoolContext,
-        state::PoolState,
-        step::Planned,
-    },
+    rotation::{blocker_table::Act, context::PoolContext, state::PoolState, step::Planned},
     schedule::derive::Case,
     view::Missing,
 };
@@ -86,7 +80,7 @@ pub(crate) fn plan<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Resul
 /// cordoned before any Pod moves.
 fn may_need_some(context: &PoolContext<'_>) -> bool {
     let due: usize = context.census.iter().flat_map(|census| census.reasons.values()).sum();
-    let has_one_slot = context.settings().by == ReplacementMethod::Placeholder && context.max_surge() == 1;
+    let has_one_slot = context.max_surge() == 1;
     due > usize::from(has_one_slot)
 }
 
@@ -103,12 +97,8 @@ fn may_be_replacement(context: &PoolContext<'_>, candidate: &Candidate) -> bool 
 
 /// Returns whether the NodePool's gates and limits allow taints now.
 fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
-    if context.settings().by == ReplacementMethod::Karpenter {
-        return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
-    }
-    let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.kind == BlockerKind::NotByKarpenter);
     // Rotations in flight fill the limits only for a while.
-    is_open && (context.taken_slots() > 0 || !is_at_limits(context, state))
+    state.blockers.allow(Act::Taint) && (context.taken_slots() > 0 || !is_at_limits(context))
 }
 
 /// Returns the NodePool's tainted Nodes that have no NodeClaim. A Node stays if a user removes its NodeClaim's
@@ -128,17 +118,16 @@ fn is_tainted_in(context: &PoolContext<'_>, node: &Meta) -> bool {
 /// record, because the NodePool may lose its annotations.
 fn may_have_some(context: &PoolContext<'_>) -> bool {
     let mut nodes = context.view.marked.values().map(|node| &node.metadata);
-    context.marks.tainted || nodes.any(|node| is_tainted_in(context, node))
+    context.slow_drains.tainted || nodes.any(|node| is_tainted_in(context, node))
 }
 
 /// Returns whether `spec.limits` has no room for another node. The old nodes then have the only room, and Karpenter
 /// plans no Pod for a tainted node.
-fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
+fn is_at_limits(context: &PoolContext<'_>) -> bool {
     if context.destination.pool.spec.limits.is_none() {
         return false;
     }
-    let next = state.marks.claims.keys().chain(context.candidates().iter().map(|candidate| &candidate.claim));
-    let Some(claim) = next.filter_map(|name| context.claim(name)).next() else { return false };
+    let Some(claim) = context.candidates().first().and_then(|next| context.claim(&next.claim)) else { return false };
     let node = Resources::from_raw(&claim.status.capacity).unwrap_or_default();
     let nodes = if context.destination.is_successor { context.destination.claims.len() } else { context.size };
     !headroom(context.destination.pool, &node, nodes).is_ok_and(|shortfalls| shortfalls.is_empty())
@@ -155,7 +144,7 @@ fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool 
 /// Returns the candidates that are expected to start in the rest of the open window.
 fn next_in_window<'a>(context: &'a PoolContext<'_>) -> &'a [Candidate] {
     let Some(open) = context.open_part() else { return &[] };
-    let starts = context.derivation.throughput(context.settings(), context.settings().by).starts_in(open.end - context.now, Case::Expected);
+    let starts = context.derivation.throughput(context.settings()).starts_in(open.end - context.now, Case::Expected);
     let candidates = context.candidates();
     &candidates[..candidates.len().min(usize::try_from(starts).unwrap_or_default())]
 }

@@ -18,8 +18,6 @@ pub(crate) enum Turn {
     AfterJobs,
     /// It is requested, runs only the Pods of broken workloads, or has no later window.
     Urgent,
-    /// Its Pods move by a rollout, but placeholders can't replace all such nodes in time.
-    Crowded,
     /// It is held, and can't wait for the nodes with a later window. They may fill this one, as after a new AMI.
     Overridden,
     Free,

@@ -4,11 +4,11 @@
 use chrono::TimeDelta;
 use serde::Serialize;
 
-use super::{allowance::allowance, window::Schedule};
+use super::window::Schedule;
 use crate::{
     api::{karpenter::NodePool, time::duration},
-    policy::{AgeThreshold, ReplacementMethod, Settings},
-    stored::{anchors, marks},
+    policy::{AgeThreshold, Settings},
+    stored::anchors,
 };
 
 mod throughput;
@@ -73,14 +73,11 @@ pub struct Derivation {
     /// The capacity of a normal window, if a clock change makes `capacity` lower.
     #[serde(skip)]
     pub usual_capacity: Option<i64>,
-    /// The number of nodes replaced at a time: `maxSurge`, or `atOnce` as far as the disruption budgets allow.
+    /// The number of nodes replaced at a time, according to `maxSurge`.
     pub at_once: i64,
     /// Whether something else keeps `at_once` from rising, such as a PodDisruptionBudget over many nodes.
     #[serde(skip)]
     pub is_pace_limited: bool,
-    /// The time per window in which the disruption budgets allow drift, if that is less than the whole window.
-    #[serde(skip)]
-    pub budget_time: Option<TimeDelta>,
     /// The time between passes.
     #[serde(skip)]
     pub cadence: TimeDelta,
@@ -107,23 +104,16 @@ impl Derivation {
     pub fn of_pool(settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize, cadence: TimeDelta) -> Self {
         let spec = &pool.spec.template.spec;
         Self::of(settings, schedule, Lifetime { expire_after: spec.expire_after(), grace: spec.grace() }, cadence)
-            .in_pool(settings, schedule, pool, nodes)
+            .in_pool(settings, schedule, nodes)
     }
 
-    /// Recomputes the values for as many nodes at a time as the policy and this NodePool's size and budgets allow.
-    pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
-        if settings.allows_several() {
-            let at_once = i64::try_from(settings.max_surge.count_in(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
-            return Self { at_once, ..self }.recompute(settings, schedule, self.expire_after);
-        }
-        if settings.by == ReplacementMethod::Placeholder {
+    /// Recomputes the values for as many nodes at a time as the policy allows in a NodePool that has `nodes` nodes.
+    pub fn in_pool(self, settings: &Settings, schedule: &Schedule, nodes: usize) -> Self {
+        if !settings.allows_several() {
             return self;
         }
-        let allowance = allowance(schedule, pool, nodes);
-        let allowed = allowance.as_ref().map_or(usize::MAX, |allowance| allowance.nodes);
-        let at_once = i64::try_from(settings.at_once.count_in(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
-        let budget_time = allowance.and_then(|allowance| allowance.shortened).map(|window| window.left);
-        Self { at_once, budget_time, ..self }.recompute(settings, schedule, self.expire_after)
+        let at_once = i64::try_from(settings.max_surge.count_in(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
+        Self { at_once, ..self }.recompute(settings, schedule, self.expire_after)
     }
 
     /// Returns a copy whose capacity is limited to `nodes` at a time. The age thresholds stay unchanged.
@@ -157,8 +147,8 @@ impl Derivation {
             }
         });
         // If windows never close, each start counts as an occurrence.
-        let throughput = self.throughput(settings, settings.by);
-        let of_window = |window| throughput.capacity(window);
+        let throughput = self.throughput(settings);
+        let of_window = |window| throughput.starts_in(window, Case::Expected);
         let capacity = if schedule.always_open { throughput.busy_slots() } else { schedule.shortest.map_or(0, of_window) };
         let usual_capacity = schedule.usually_shortest.map(of_window).filter(|usual| *usual > capacity);
         Self {

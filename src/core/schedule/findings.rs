@@ -7,22 +7,21 @@ use serde_json::json;
 use super::{derive::Derivation, window::Schedule};
 use crate::{
     api::karpenter::NodePool,
-    policy::{Policy, ReplacementMethod, Settings},
+    policy::{Policy, Settings},
 };
 
 mod advice;
 mod checks;
 mod claims;
 mod drift;
-mod karpenter;
 mod max_age;
 mod surge;
+mod upgrade;
 mod weight;
 
 use advice::{THROUGHPUT, UNLESS_LIMITED, WINDOW_FIT};
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
-pub use drift::{drift_not_held, weekly};
-pub use karpenter::add_slow_launches;
+pub use drift::weekly;
 pub use max_age::{max_age_kept_for, max_age_not_kept};
 pub use surge::{Chances, MAX_SURGES};
 pub use weight::{can_replace_in, of_weights};
@@ -78,13 +77,11 @@ findings! {
     RetryBackoffShort, Warn, retry_backoff_short, "retryBackoff is shorter than readyTimeout.";
     ThroughputBelowArrival, Warn, throughput_below_arrival, "Nodes become due faster than the windows can replace them.";
     ThroughputBurstShortfall, Warn, throughput_burst_shortfall, "If all nodes had the same age, the windows before their expiration couldn't replace them all.";
-    AtOnceAboveBudget, Warn, at_once_above_budget, "The NodePool's disruption budgets allow fewer nodes at a time than atOnce.";
-    BudgetForbidsDrift, Warn, budget_forbids_drift, "A NodePool disruption budget blocks drift during a window, and the policy doesn't set replaceDrifted.";
-    LaunchesTooSlow, Warn, launches_too_slow, "New nodes may take longer than the 10 minutes that Karpenter waits for the replacement of a drifted or marked node.";
-    BudgetShortensWindow, Warn, budget_shortens_window, "A NodePool disruption budget allows drift during only part of a window.";
+    BudgetForbidsDrift, Warn, budget_forbids_drift, "A NodePool disruption budget blocks drift at all times, and the policy doesn't set replaceDrifted.";
     BudgetUnreadable, Warn, budget_unreadable, "Karpenter can't parse a disruption budget of the NodePool, so it doesn't disrupt any node.";
     DriftBudgetMissing, Warn, drift_budget_missing, "replaceDrifted is set, but no NodePool disruption budget blocks drift at all times.";
     DriftInStaticPool, Warn, drift_in_static_pool, "replaceDrifted is set, but it can't replace the nodes of a static NodePool.";
+    UpgradeIncomplete, Warn, checked_elsewhere, "The policy has `driftInWindows: true` or `surge.by: Karpenter`, or the NodePool still has the disruption budgets that an earlier version wrote. The message has the commands that fix it.";
     DriftSpansWindows, Warn, drift_spans_windows, "Rolling out a new node image (AMI) or template takes more than one window. The message says how many. The Event has the type Normal.";
     RotationSpansNextWindow, Warn, rotation_spans_next_window, "One rotation is expected to last into the next window.";
     ProvisioningEstimateAboveReadyTimeout, Warn, provisioning_estimate_clamped, "provisioningEstimate is above readyTimeout and is clamped to it.";
@@ -97,8 +94,7 @@ findings! {
     FullPoolOverflows, Warn, checked_elsewhere, "The NodePool is at its spec.limits and Pods overflow to a NodePool with a lower weight, in which its replacement nodes can't launch.";
     BlackoutCutsChances, Warn, checked_elsewhere, "A blackout leaves nodes fewer than minRotationChances windows before they expire.";
     MaxAgeNotKept, Warn, checked_elsewhere, "The windows are too rare or too short to keep every node younger than maxAge.";
-    PaceLimited, Warn, checked_elsewhere, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge or atOnce wouldn't help. Commands report this, but passes create no Event.";
-    RolloutsDoNotFit, Warn, checked_elsewhere, "With by: Karpenter, nodes whose Pods move by a rollout need a placeholder, and their last chance is too short for all of them.";
+    PaceLimited, Warn, checked_elsewhere, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge wouldn't help. Commands report this, but passes create no Event.";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,8 +133,8 @@ impl Code {
     }
 }
 
-/// Returns the findings for a policy on a NodePool with `claims` NodeClaims, in the order of [`FINDINGS`]. `derivation`
-/// is that of the NodePool's template. Findings that need more data have their own functions, such as
+/// Returns the findings for a policy on a NodePool with `claims` NodeClaims, in the order of [`FINDINGS`], and then
+/// `UpgradeIncomplete`. `derivation` is that of the NodePool's template. Findings that need more data have their own functions, such as
 /// [`all_opted_out`].
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
     let on = PoolCheck::of(&policy.settings, schedule, pool, claims, derivation);
@@ -149,18 +145,12 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     // EKS refuses such a NodePool, so no other finding may hide this one.
     found.retain(|finding| finding.code == Code::HardCapExceeded || !WINDOW_FIT.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
-        let faster = match policy.settings.by {
-            _ if !THROUGHPUT.contains(&finding.code) || derivation.is_pace_limited => None,
-            ReplacementMethod::Placeholder => {
-                on.more_surge().map(|more| format!("{more} {UNLESS_LIMITED}. Otherwise, {}", on.advice(finding.code)))
-            }
-            ReplacementMethod::Karpenter => {
-                on.needed_at_once().map(|enough| format!("set {} {UNLESS_LIMITED}", on.at_once_in_words(enough)))
-            }
-        };
+        let faster = (THROUGHPUT.contains(&finding.code) && !derivation.is_pace_limited).then(|| on.more_surge()).flatten();
+        let faster = faster.map(|more| format!("{more} {UNLESS_LIMITED}. Otherwise, {}", on.advice(finding.code)));
         let advice = faster.unwrap_or_else(|| on.advice(finding.code));
         finding.message = format!("{}: {advice}{}", finding.message, on.single_chance_advice(finding.code));
     }
+    found.extend(upgrade::incomplete(policy, schedule, pool));
     found
 }
 

@@ -253,6 +253,12 @@ impl Schedule {
         parts.map(move |part| Occurrence { start: part.start.max(from), ..part })
     }
 
+    /// Returns a week from about the present on, or `None` if no window ever opens. The schedule begins a week earlier.
+    pub(crate) fn coming_week(&self) -> Option<std::ops::Range<Time>> {
+        let first = self.occurrences.first()?.start;
+        Some(first + TimeDelta::weeks(1)..first + TimeDelta::weeks(2))
+    }
+
     /// Returns when a window next opens after `after`, outside of blackouts.
     pub fn next_start(&self, after: Time) -> Option<Time> {
         if !self.blackouts.is_empty() && !self.always_open {

@@ -1,4 +1,4 @@
-//! Reads and writes anchors: the annotations on a NodePool that record its rotations by placeholder. A NodeClaim may be
+//! Reads and writes anchors: the annotations on a NodePool that record its rotations. A NodeClaim may be
 //! gone before the next pass, so its anchor holds everything needed to count the outcome.
 //!
 //! The oldest anchor has one annotation per field, and the others are stored in [`keys::FURTHER_ROTATIONS`]. When it is
@@ -16,7 +16,7 @@ use crate::api::{
     time::{Time, parse_annotation},
 };
 
-/// The maximum number of rotations by placeholder in a NodePool. An object's annotations are limited to 256 KiB.
+/// The maximum number of rotations in a NodePool. An object's annotations are limited to 256 KiB.
 pub const MOST: usize = 100;
 
 /// A NodePool's record of one rotation in flight. Values stay unparsed, so an invalid one doesn't affect the others.
@@ -40,7 +40,7 @@ pub struct Anchor {
 }
 
 impl Anchor {
-    /// Returns the records of all rotations by placeholder that are in flight in the NodePool, oldest first.
+    /// Returns the records of all rotations that are in flight in the NodePool, oldest first.
     pub fn all(pool: &Meta) -> Vec<Self> {
         let Some(claim) = anchor(pool) else { return Vec::new() };
         let note = |key| pool.annotation(key).map(str::to_owned);

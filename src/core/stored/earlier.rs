@@ -1,25 +1,27 @@
-//! Reads the record of moved workloads, and converts its older forms, so that no rule needs to know them.
+//! Reads the records of moved workloads and of slow drains, and converts their older forms, so that no rule needs to know them.
 //!
 //! Other migrations stay with their rules, because they are writes or concern single objects:
 //!
-//! - the older entries in NodePool disruption budgets, in `api/budget/ours.rs`;
-//! - the taint on a replacement, which `handover.rs` and `room.rs` in `methods/placeholder` remove;
-//! - a canceled attempt without `backed-off-at`, in `methods/placeholder/failed.rs`.
+//! - the older entries in NodePool disruption budgets, in `api/budget/leftover.rs`;
+//! - the taint on a replacement, which `handover.rs` and `room.rs` in `rotation/placeholder` remove;
+//! - a canceled attempt without `backed-off-at`, in `rotation/placeholder/failed.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::Value;
 
 use super::{
     canary::{Cause, Event, Halt, NewNodes},
     encoded::Encoded,
     moved::Moved,
+    slow_drains::{SlowDrain, SlowDrains},
     watch::{Health, Watch},
 };
 use crate::api::{keys, meta::Meta, safe_text::one_line, time::Time};
 
 /// The keys of all fields below. A record that has none of them is not parsed again.
-const KEYS: [&str; 3] = [r#""trial""#, r#""overdue""#, r#""inDoubt""#];
+const KEYS: [&str; 4] = [r#""trial""#, r#""protected""#, r#""overdue""#, r#""inDoubt""#];
 
 /// When a converted record must be stored.
 enum WriteBack {
@@ -34,6 +36,8 @@ struct Fields {
     drains: BTreeMap<String, OfDrain>,
     earlier: Vec<OfEarlier>,
     trial: Option<Trial>,
+    /// The drifted NodeClaims whose Nodes were protected from Karpenter. The sweep restores those Nodes.
+    protected: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -73,6 +77,35 @@ struct Trial {
     failure: Option<String>,
 }
 
+/// The record of slow drains, in which earlier versions also listed the NodeClaims that Karpenter was to replace.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Entries {
+    claims: BTreeMap<String, Value>,
+    tainted: bool,
+}
+
+impl SlowDrains {
+    /// Parses the record of slow drains from a NodePool's annotation, and drops all other entries.
+    pub fn read(pool: &Meta) -> Encoded<Self> {
+        let text = pool.annotation(keys::MARKS);
+        match text.map_or(Some((Self::default(), WriteBack::WithNextChange)), Self::parse) {
+            Some((drains, WriteBack::Now)) => Encoded::outdated(text, drains),
+            parsed => Encoded::found(text, parsed.map(|(drains, _)| drains)),
+        }
+    }
+
+    fn parse(text: &str) -> Option<(Self, WriteBack)> {
+        let Entries { claims: all, tainted } = serde_json::from_str(text).ok()?;
+        let slow = all.iter().filter(|(_, entry)| entry["reason"] == "Placeholder");
+        // Messages quote the names, and anyone who can annotate the NodePool can set them.
+        let slow = slow.map(|(name, entry)| Some((name.clone(), SlowDrain::deserialize(entry).ok().filter(|_| one_line(name) == *name)?)));
+        let drains = Self { claims: slow.collect::<Option<_>>()?, tainted };
+        let is_current = drains.claims.len() == all.len() && drains != Self::default();
+        Some((drains, if is_current { WriteBack::WithNextChange } else { WriteBack::Now }))
+    }
+}
+
 impl Moved {
     /// Parses the record of moved workloads from a NodePool's annotation. Returns an empty record if there is none, and
     /// `None` if it is invalid.
@@ -103,10 +136,12 @@ fn upgrade(mut moved: Moved, text: &str, pool: &Meta) -> Option<(Moved, WriteBac
     if !KEYS.iter().any(|key| text.contains(key)) {
         return Some((moved, WriteBack::WithNextChange));
     }
-    let Fields { drains, earlier, trial } = serde_json::from_str(text).ok()?;
+    let Fields { drains, earlier, trial, protected } = serde_json::from_str(text).ok()?;
     watch_broken(&mut moved, drains);
     watch_in_doubt(&mut moved, &earlier);
-    let Some(Trial { since, daemon_sets, failure }) = trial else { return Some((moved, WriteBack::WithNextChange)) };
+    let Some(Trial { since, daemon_sets, failure }) = trial else {
+        return Some((moved, if protected.is_some() { WriteBack::Now } else { WriteBack::WithNextChange }));
+    };
     if let Some(why) = failure {
         if one_line(&why) != why {
             return None;

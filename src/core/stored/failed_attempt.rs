@@ -39,7 +39,7 @@ impl FailedAttempt {
         Some(Self::new(attempt, kind, &why))
     }
 
-    /// Returns the stored attempt if no other has failed since. A failed mark stores none.
+    /// Returns the stored attempt if no other has failed since.
     pub(crate) fn last(claim: &Meta) -> Option<Self> {
         Self::read(claim).filter(|stored| stored.attempt == retry_count(claim))
     }

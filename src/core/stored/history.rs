@@ -87,7 +87,7 @@ pub struct NodeEntry {
 pub enum DrainMethod {
     Placeholder,
     ForcefulFallback,
-    /// A mark, or `driftInWindows`.
+    /// Karpenter replaced it as drifted, at the request of an earlier version.
     Karpenter,
 }
 
@@ -98,7 +98,7 @@ pub enum NodeOutcome {
     Expired,
     /// It disappeared during missed passes and its deadline has passed, so it has probably expired.
     Unseen,
-    /// It was marked, but something other than Karpenter's drift replacement deleted it, or the reason is unknown.
+    /// An earlier version had asked Karpenter to replace it, but something else deleted it, or the reason is unknown.
     Removed,
 }
 
@@ -252,15 +252,6 @@ impl History {
         entry.outcome = Some(NodeOutcome::Replaced);
         if !entry.drained {
             entry.at = at.trunc_subsecs(0);
-        }
-    }
-
-    /// Records that a marked NodeClaim has left the record of marks without being replaced. If it still exists, the next
-    /// pass drops its entry.
-    pub fn record_end_of_mark(&mut self, claim: &str) {
-        let is_its_mark = |entry: &&mut NodeEntry| entry.claim == claim && entry.method == Some(DrainMethod::Karpenter);
-        if let Some(entry) = self.nodes.iter_mut().find(is_its_mark) {
-            entry.outcome.get_or_insert(NodeOutcome::Removed);
         }
     }
 

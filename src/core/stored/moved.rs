@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// The size limit of a record, without its protected nodes. All annotations of an object are limited to 256 KiB.
+/// The size limit of a record. All annotations of an object are limited to 256 KiB.
 pub const BYTES: usize = 64 << 10;
 /// The part of `BYTES` that remembered workloads can use.
 const BYTES_OF_EARLIER: usize = BYTES / 3;
@@ -32,10 +32,6 @@ pub struct Moved {
     /// The drains, by NodeClaim. An entry is written when a rotation begins. It keeps each workload until that is
     /// Ready on other nodes, or broken.
     pub drains: BTreeMap<String, Drained>,
-    /// The drifted NodeClaims whose Nodes are protected from Karpenter. A name stays here for as long as its Node is
-    /// protected.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub protected: BTreeSet<String>,
     /// The NodeClaims that only wait for their Jobs. One may be gone before the next pass, which must count no outcome.
     #[serde(rename = "awaitingJobs", skip_serializing_if = "BTreeSet::is_empty")]
     pub awaiting_jobs: BTreeSet<String>,

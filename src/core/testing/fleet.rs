@@ -193,7 +193,7 @@ pub struct Fleet {
     pub csi_drivers: BTreeMap<String, Option<Vec<String>>>,
     /// Events about every placeholder, by their reporter.
     pub said: BTreeMap<String, PodEvent>,
-    /// The messages of Karpenter's Events about NodeClaims, by UID, whatever their reason.
+    /// The messages of Karpenter's Events about blocked NodeClaims, by UID.
     pub said_of_claims: BTreeMap<String, String>,
     pub unreadable: Vec<Unreadable>,
     /// The result of every query; by default it is empty.

@@ -41,16 +41,7 @@ pub const METRICS: &[Metric] = &[
         flag(pool.are_nodes_bad)
     }),
     gauge("noderotation_in_progress", "1 while a rotation is in progress.", |pool| flag(pool.flights().next().is_some())),
-    gauge("noderotation_surging", "Rotations by placeholder that are in progress and count against maxSurge.", |pool| {
-        count(pool.in_slots().count())
-    }),
-    gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
-    gauge("noderotation_mark_ignored", "1 from the time Karpenter ignores a mark until it replaces a marked node.", |pool| {
-        flag(pool.is_mark_ignored)
-    }),
-    gauge("noderotation_drift_not_held", "1 while driftInWindows can't use the NodePool's disruption budgets.", |pool| {
-        flag(pool.drift == Drift::NotHeld)
-    }),
+    gauge("noderotation_surging", "Rotations that are in progress and count against maxSurge.", |pool| count(pool.in_slots().count())),
     gauge("noderotation_drift_endless", "1 while drifted nodes are not replaced because new nodes are also drifted.", |pool| {
         flag(pool.drift == Drift::Endless)
     }),

@@ -2,7 +2,7 @@ use noderotation_core::{
     api::state::State,
     candidates::Bucket as Census,
     rotation::{
-        methods::placeholder::flight,
+        placeholder::flight,
         step::{Drain, InFlight},
     },
     schedule::{
@@ -32,7 +32,6 @@ fn derivation() -> Derivation {
     Derivation {
         is_pace_limited: false,
         max_age: Some(TimeDelta::days(21)),
-        budget_time: None,
         at_once: 1,
         cadence: TimeDelta::minutes(1),
         expire_after: Some(TimeDelta::days(14)),

@@ -23,14 +23,13 @@ use noderotation_core::{
 use super::{World, host::Host, merge, pod_template::pod_status};
 use crate::world::history::{Condition, Entry, Event};
 
-const TRANSITIONS: [(Reason, Event); 7] = [
+const TRANSITIONS: [(Reason, Event); 6] = [
     (Reason::RotationStarted, Event::Started),
     (Reason::RotationCompleted, Event::Completed),
     (Reason::RotationFailed, Event::Failed),
     (Reason::RotationExpired, Event::Overtaken),
     (Reason::ForcefulFallback, Event::Fallback),
     (Reason::WindowMissed, Event::WindowMissed),
-    (Reason::MarkRemoved, Event::Unmarked),
 ];
 
 /// The reasons of Events about a NodeClaim that would not be replaced even with longer windows.
@@ -85,7 +84,7 @@ impl World {
         match target.kind {
             Kind::NodePool => {
                 if let Some(pool) = self.view.pools.get_mut(name) {
-                    merge::pool(pool, patch);
+                    merge::metadata(&mut pool.metadata, patch);
                     pool.metadata.resource_version = version;
                 }
             }
@@ -117,10 +116,6 @@ impl World {
         };
         match need {
             Need::NodesOfPool(pool) => drop(facts.nodes_of_pool.insert(pool.clone(), nodes_of(pool))),
-            Need::UnreadyNodes(pool) => {
-                let unready = nodes_of(pool).iter().filter(|(_, node)| !node.is_ready()).map(|(name, _)| name.clone()).collect();
-                facts.unready_nodes.insert(pool.clone(), unready);
-            }
             Need::Node(name) => drop(facts.nodes.insert(name.clone(), self.node(name).cloned())),
             Need::PodsOn(node) => drop(facts.pods_on.insert(node.clone(), self.objects_on(node).into_iter().collect())),
             Need::PodsOf(workload) => {
@@ -166,7 +161,7 @@ impl World {
                 let by_reporter = answer.map(|event| ("karpenter".into(), *event));
                 facts.events.insert(pod.clone(), by_reporter.into_iter().collect());
             }
-            Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.claim_events(reason).into_iter().collect())),
+            Need::BlockedClaims => facts.blocked_claims = Some(self.blocked_claims()),
             Need::Query(query) => drop(facts.queries.insert(query.clone(), QueryResult::Empty)),
             Need::DryRun(dry_run) => {
                 facts.dry_runs.insert(dry_run.clone(), Answer::Agreed { after: None });

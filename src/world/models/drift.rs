@@ -3,19 +3,16 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
 };
 
 use chrono::TimeDelta;
 use k8s_openapi::api::core::v1::Taint;
-use noderotation_core::{
-    api::{
-        budget,
-        karpenter::{Condition, DRIFTED},
-        keys,
-        time::Time,
-    },
-    view::{BLOCKED, TERMINATING},
+use noderotation_core::api::{
+    budget,
+    karpenter::{Condition, DRIFTED},
+    keys,
+    time::Time,
 };
 
 use super::{ScheduledEvent, World, host::LaunchStage, provisioning::PlannedNode};
@@ -26,8 +23,6 @@ const POLL: i64 = 10;
 /// A command is abandoned if its nodes aren't initialized by then: `minRetryDuration` in Karpenter's
 /// `pkg/controllers/disruption/queue.go`.
 const PATIENCE: TimeDelta = TimeDelta::minutes(10);
-/// The API server keeps Events for this long.
-const KEPT: TimeDelta = TimeDelta::hours(1);
 
 const UNINITIALIZED: &str = "a Pod would go to a node that is not initialized";
 
@@ -40,8 +35,6 @@ pub(super) struct DisruptionController {
     commands: BTreeMap<u32, DisruptionCommand>,
     /// The message of the last `DisruptionBlocked` Event about each host.
     blocked: BTreeMap<u32, &'static str>,
-    /// The UIDs of NodeClaims that commands have deleted.
-    terminated: VecDeque<(Time, String)>,
 }
 
 #[derive(Clone, Default)]
@@ -59,14 +52,13 @@ struct DisruptionCommand {
     pool: usize,
     begun: Time,
     replacements: Vec<u32>,
-    event: Event,
 }
 
 impl World {
     /// Gives a NodePool its initial template hash if drift matters in this run, and schedules the model's template
     /// changes.
     pub(super) fn hash_template(&mut self, pool: usize) {
-        let is_used = self.view.policies.values().any(|policy| policy.settings.uses_drift());
+        let is_used = self.view.policies.values().any(|policy| policy.settings.replace_drifted);
         let own = &self.pools[pool];
         let corrected_at = own.model.bad_image.as_ref().map(|bad| bad.end);
         let changes = Vec::from_iter(own.model.drift_at.into_iter().chain(corrected_at));
@@ -172,10 +164,7 @@ impl World {
             match planned {
                 Ok(planned) => {
                     let replacements = planned.iter().map(|(new, instance)| self.launch(new, *instance)).collect();
-                    let is_marked =
-                        self.hosts.get(id).and_then(|host| self.view.claims.get(&host.claim)).is_some_and(|claim| claim.is_marked());
-                    let event = if is_marked { Event::Draining } else { Event::Drifted };
-                    self.drift.commands.insert(id, DisruptionCommand { pool, begun: self.now, replacements, event });
+                    self.drift.commands.insert(id, DisruptionCommand { pool, begun: self.now, replacements });
                     self.set_disrupted(id, true);
                     self.follow_commands();
                     return true;
@@ -241,7 +230,9 @@ impl World {
     /// those whose replacements failed or timed out.
     pub(super) fn follow_commands(&mut self) {
         for (id, command) in std::mem::take(&mut self.drift.commands) {
-            let Some(host) = self.hosts.get(id).filter(|host| host.deleting.is_none()) else { continue };
+            if self.hosts.get(id).is_none_or(|host| host.deleting.is_some()) {
+                continue;
+            }
             match command
                 .replacements
                 .iter()
@@ -250,10 +241,7 @@ impl World {
                 .unwrap_or(Some(LaunchStage::Ready))
             {
                 Some(LaunchStage::Ready) => {
-                    let claim = host.claim.clone();
-                    self.drift.terminated.drain(..self.drift.terminated.partition_point(|(at, _)| self.now - *at >= KEPT));
-                    self.drift.terminated.extend(self.view.claims.get(&claim).map(|claim| (self.now, claim.metadata.uid.clone())));
-                    self.record_event(id, command.event, String::new());
+                    self.record_event(id, Event::Drifted, String::new());
                     self.delete(id);
                 }
                 Some(_) if self.now - command.begun <= PATIENCE => drop(self.drift.commands.insert(id, command)),
@@ -267,20 +255,9 @@ impl World {
         self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
     }
 
-    /// Drops Karpenter's Events about NodeClaims, as when an API server loses its separate store for Events.
-    pub fn forget_events(&mut self) {
-        self.drift.terminated.clear();
-        self.drift.blocked.clear();
-    }
-
-    /// Returns the NodeClaim UID and the message of each of Karpenter's Events with this reason.
-    pub fn claim_events(&self, reason: &str) -> Vec<(String, String)> {
+    /// Returns the message of Karpenter's last `DisruptionBlocked` Event about each NodeClaim, by UID.
+    pub fn blocked_claims(&self) -> BTreeMap<String, String> {
         let uid = |id: &u32| Some(self.view.claims.get(&self.hosts.get(*id)?.claim)?.metadata.uid.clone());
-        let kept = self.drift.terminated.iter().filter(|(at, _)| self.now - *at < KEPT);
-        match reason {
-            TERMINATING => kept.map(|(_, uid)| (uid.clone(), DRIFTED.to_owned())).collect(),
-            BLOCKED => self.drift.blocked.iter().filter_map(|(id, why)| Some((uid(id)?, (*why).to_owned()))).collect(),
-            _ => Vec::new(),
-        }
+        self.drift.blocked.iter().filter_map(|(id, why)| Some((uid(id)?, (*why).to_owned()))).collect()
     }
 }

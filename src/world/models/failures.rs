@@ -22,11 +22,6 @@ impl World {
         }
     }
 
-    /// Makes the next launch in this NodePool fail for lack of capacity.
-    pub fn fail_next_launch(&mut self, pool: usize) {
-        self.pools[pool].fails_next_launch = true;
-    }
-
     /// Returns whether all Pods of a node can be evicted now, and would fit a new node.
     pub fn can_move_pods_of(&self, name: &str) -> bool {
         let may_go = |id: &u32| self.may_evict(*id) && self.protection(*id).is_none();
@@ -50,6 +45,7 @@ impl World {
     pub fn pods_that_need(&self, name: &str) -> Vec<u32> {
         let (_, nominations) = self.plan_nodes(self.pending.clone());
         let waiting = nominations.into_iter().filter(|(_, host)| host.is_some() && host.as_ref() == self.host_of.get(name));
+        let waiting = waiting.filter(|(id, _)| self.host(name).is_some_and(|host| self.may_bind(&self.pods[id], host)));
         let running = self.host(name).into_iter().flat_map(|host| host.pods.iter().copied());
         running.chain(waiting.map(|(id, _)| id)).filter(|id| !self.pods[id].is_placeholder()).collect()
     }

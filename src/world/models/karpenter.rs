@@ -166,7 +166,7 @@ impl World {
             self.remove_host(id);
             return;
         }
-        if std::mem::take(&mut pool.fails_next_launch) || pool.fails(|model| model.one_in_launches_fail, self.now) {
+        if pool.fails(|model| model.one_in_launches_fail, self.now) {
             self.record_event(id, Event::LaunchFailed, "this kind of instance was not to be had".into());
             self.remove_host(id);
             self.ask_karpenter();

@@ -13,6 +13,7 @@ use noderotation_core::{
         fit::{anti_affinity, holds, host_ports, placement_obstacle, spread_keys},
         has_volume, required_terms,
     },
+    view::Volume,
 };
 
 use super::shape::{Labels, label_requirement, preferred, required};
@@ -31,8 +32,10 @@ pub struct PodTemplate {
     pub(super) budgets: Vec<usize>,
     /// The indices of the NodePools that the Pod's node constraints allow, in the order in which Karpenter tries them.
     pub(super) pools: Vec<usize>,
-    /// The node affinity of each volume that is known.
+    /// The node affinity of each volume that is known, as Karpenter plans with it.
     pub(super) volumes: Vec<Vec<NodeSelectorTerm>>,
+    /// The whole node affinity of each `local` or `hostPath` volume. Only the scheduler obeys its hostname.
+    pub(super) local_volumes: Vec<Vec<NodeSelectorTerm>>,
     /// Whether the Pod has host ports or anti-affinity, and so may conflict with other Pods.
     pub(super) is_exclusive: bool,
     /// Whether the Pod has a spread constraint or anti-affinity by hostname, which is assumed to select its own workload.
@@ -50,6 +53,7 @@ impl PodTemplate {
             budgets: Vec::new(),
             pools: Vec::new(),
             volumes: Vec::new(),
+            local_volumes: Vec::new(),
             object,
             behavior,
         }
@@ -68,14 +72,32 @@ impl PodTemplate {
         period.unwrap_or(GRACE_PERIOD).clamp(0, i32::MAX.into())
     }
 
-    /// Whether the Pod and its volumes allow a node with these labels and taints.
+    /// Adds the node affinity of one of the Pod's volumes. Karpenter ignores the hostname of a `local` or `hostPath` volume
+    /// (`pkg/controllers/provisioning/scheduling/volumetopology.go`), so it replaces a node that the Pod can't leave.
+    pub(super) fn add_volume(&mut self, volume: &Volume) {
+        let (Volume::Bound { terms, .. } | Volume::Local { terms, .. }) = volume else { return };
+        if terms.is_empty() {
+            return;
+        }
+        let mut planned = terms.clone();
+        if matches!(volume, Volume::Local { is_path: true, .. }) {
+            self.local_volumes.push(terms.clone());
+            for requirements in planned.iter_mut().filter_map(|term| term.match_expressions.as_mut()) {
+                requirements.retain(|requirement| requirement.key != keys::HOSTNAME_LABEL);
+            }
+        }
+        self.volumes.push(planned);
+    }
+
+    /// Whether Karpenter expects the Pod and its volumes to allow a node with these labels and taints.
     pub(super) fn can_run_on(&self, labels: &Labels, taints: &[Taint]) -> bool {
-        let is_met = |term: &NodeSelectorTerm| {
-            let mut requirements = term.match_expressions.iter().flatten();
-            term.match_fields.is_none() && requirements.all(|requirement| holds(requirement, labels))
-        };
         placement_obstacle(&self.object, taints, |requirement| requirement.admits(labels.get(requirement.key))).is_none()
-            && self.volumes.iter().all(|terms| terms.iter().any(is_met))
+            && all_allow(&self.volumes, labels)
+    }
+
+    /// Whether a node with these labels has the Pod's local volumes.
+    pub(super) fn finds_local_volumes_on(&self, labels: &Labels) -> bool {
+        all_allow(&self.local_volumes, labels)
     }
 
     /// Whether the Pod's `matchFields` allow a Node of this name. They only count for replicas, because other controllers
@@ -104,6 +126,15 @@ impl PodTemplate {
             && is_plain(other)
             && self.object.spec.as_ref().zip(other.object.spec.as_ref()).is_some_and(have_same_terms)
     }
+}
+
+/// Whether the node affinity of each volume allows a node with these labels.
+fn all_allow(volumes: &[Vec<NodeSelectorTerm>], labels: &Labels) -> bool {
+    let is_met = |term: &NodeSelectorTerm| {
+        let mut requirements = term.match_expressions.iter().flatten();
+        term.match_fields.is_none() && requirements.all(|requirement| holds(requirement, labels))
+    };
+    volumes.iter().all(|terms| terms.iter().any(is_met))
 }
 
 /// Builds a Pod status with this phase and a `Ready` condition.

@@ -11,7 +11,7 @@ use noderotation_core::{
         time::{later, to_api},
     },
     pods::{fit::placement_obstacle, is_ownerless, volume_claims, workload},
-    view::{PodEvent, Volume},
+    view::PodEvent,
 };
 
 use super::{
@@ -126,13 +126,11 @@ impl World {
         };
         let mut pools: Vec<usize> = (0..self.pools.len()).filter(admits).collect();
         pools.sort_by(|one, other| self.pools[*one].spec.pool.cmp_by_weight(&self.pools[*other].spec.pool));
-        let terms = |claim: &str| match self.volumes.get(&(object.metadata.namespace.clone(), claim.to_owned()))? {
-            Volume::Bound { terms, .. } | Volume::Local { terms, .. } if !terms.is_empty() => Some(terms.clone()),
-            _ => None,
-        };
-        let volumes = volume_claims(&object).filter_map(terms).collect();
         let budgets = self.budgets.selecting(&object);
-        Arc::new(PodTemplate { budgets, pools, volumes, ..PodTemplate::new(object, behavior) })
+        let mut template = PodTemplate { budgets, pools, ..PodTemplate::new(object.clone(), behavior) };
+        let volumes = volume_claims(&object).filter_map(|claim| self.volumes.get(&(object.metadata.namespace.clone(), claim.to_owned())));
+        volumes.for_each(|volume| template.add_volume(volume));
+        Arc::new(template)
     }
 
     /// Returns the index of the workload that a Pod template belongs to, adding the workload if it is new.

@@ -47,7 +47,6 @@ pub struct Pool {
     pub(super) instance_types: FxHashMap<Size, InstanceType>,
     /// After a launch failed for lack of capacity, the time before which none is tried. `None` once a launch succeeds.
     pub(super) unavailable_until: Option<Time>,
-    pub(super) fails_next_launch: bool,
     rng: Pcg64Mcg,
     /// The number of Pods that have left its nodes, and whose replacements are not Ready yet.
     down: u32,
@@ -77,7 +76,6 @@ impl Pool {
             shapes: Vec::new(),
             instance_types: FxHashMap::default(),
             unavailable_until: None,
-            fails_next_launch: false,
             rng: Pcg64Mcg::from_seed(bytes),
             down: 0,
             windows: Arc::default(),

@@ -300,7 +300,8 @@ impl World {
 
     /// Returns whether no NodePool would launch a node with labels that suit this Pod.
     pub(super) fn fits_no_new_node(&self, pod: &Pod) -> bool {
-        pod.template.pools.iter().all(|pool| self.shape_for(pod, *pool).is_none())
+        let mut shapes = pod.template.pools.iter().filter_map(|pool| self.shape_for(pod, *pool));
+        !shapes.any(|shape| pod.template.finds_local_volumes_on(&shape.of_node))
     }
 
     /// Returns whether Karpenter plans capacity for this Pod if its node is leaving. It doesn't for a Pod that is

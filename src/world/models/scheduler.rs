@@ -91,7 +91,7 @@ impl World {
             let other = self.pods.get(victim)?;
             let (host_id, host) = (other.host?, self.hosts.get(other.host?)?);
             let room = host.free() + other.template.request;
-            (host.takes_pods() && pod.template.request.fits(room) && self.may_run(pod, host)).then_some((*victim, host_id))
+            (host.takes_pods() && pod.template.request.fits(room) && self.may_bind(pod, host)).then_some((*victim, host_id))
         });
         let (victim, host) = victim?;
         self.end_pod(victim, true);
@@ -101,10 +101,16 @@ impl World {
     /// Whether the Pod could be scheduled on the host now: the host is schedulable, has room, and meets the Pod's
     /// constraints.
     fn is_room(&self, host: &Host, pod: &Pod) -> bool {
-        host.takes_pods() && pod.template.request.fits(host.free()) && self.may_run(pod, host)
+        host.takes_pods() && pod.template.request.fits(host.free()) && self.may_bind(pod, host)
     }
 
-    /// Returns whether a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not checked.
+    /// Whether the scheduler finds that a host allows a Pod. Resources are not checked.
+    pub(super) fn may_bind(&self, pod: &Pod, host: &Host) -> bool {
+        self.may_run(pod, host) && pod.template.finds_local_volumes_on(&host.labels)
+    }
+
+    /// Whether Karpenter finds that a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not
+    /// checked.
     pub(super) fn may_run(&self, pod: &Pod, host: &Host) -> bool {
         pod.zone.as_ref().is_none_or(|zone| host.shape.zone() == Some(zone))
             && (!pod.is_placeholder() || pinned_node(&pod.object).is_none_or(|node| node == host.node))

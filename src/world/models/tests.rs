@@ -8,6 +8,7 @@ use noderotation_core::{
     },
     effect::Kind,
     testing::fleet::{at, config, fleet, requiring, term, typed},
+    view::Volume,
 };
 use serde_json::{Value, json};
 
@@ -281,6 +282,25 @@ fn karpenter_plans_each_pod_for_the_oldest_node_that_still_takes_it() {
     let mut apart = app("apart", &[0; 3], 100);
     apart.0.apart = true;
     assert_eq!(plan(vec![apart]), (vec![1, 2], 1));
+}
+
+#[test]
+fn karpenter_replaces_a_drifted_node_despite_a_local_volume_and_the_scheduler_leaves_its_pod_pending() {
+    let drained_and_pending = |mut volume: Value| {
+        volume["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [term(keys::HOSTNAME_LABEL, "In", &["node-0"])]}});
+        let volumes = [((NAMESPACE.into(), "data-db-0".into()), Volume::from_spec("data", &volume))];
+        let mut database = app("db", &[0], 1000);
+        database.0.sticky = true;
+        let model = Model { drift_at: Some(later(begin(), TimeDelta::minutes(1))), ..Model::default() };
+        let pool = Pool::new(running(spec(1), vec![database]), Arc::new(model), 1);
+        let mut world = World::new(vec![pool], &Given { volumes: Arc::new(volumes.into()), ..Given::default() }, &BTreeMap::new(), begin());
+        wait(&mut world, 3600);
+        (count(&world, Event::Drifted), count(&world, Event::Launched), world.pending.len())
+    };
+    for kind in ["local", "hostPath"] {
+        assert_eq!(drained_and_pending(json!({kind: {"path": "/data"}})), (1, 1, 1), "{kind}");
+    }
+    assert_eq!(drained_and_pending(json!({"csi": {"driver": "topolvm.io"}})), (0, 0, 0));
 }
 
 /// Replaces the first Node, while the others are young. Returns the number of new Nodes, and for how many seconds a Pod

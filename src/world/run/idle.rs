@@ -16,7 +16,6 @@ use noderotation_core::{
         notice::Explains,
         step::{Action, Step, Wait},
     },
-    view::BLOCKED,
 };
 
 use crate::world::models::World;
@@ -29,7 +28,7 @@ const LONGEST_JUMP: i32 = 30;
 pub(super) struct IdleTime {
     outlines: BTreeMap<String, Outline>,
     /// Karpenter's `DisruptionBlocked` Events, which change without any other object.
-    blocked: Vec<(String, String)>,
+    blocked: BTreeMap<String, String>,
     /// The last pass that a probe has covered.
     probed: Time,
     /// From this time on, passes must run.
@@ -57,12 +56,12 @@ impl IdleTime {
         let of_steps = decision.steps.values().flat_map(assessed_times).filter(|time| world.now < *time);
         let named = waits.values().filter_map(|wait| wait.until).chain(of_steps).fold(until, Time::min);
         let budget_changes = world.view.pools.values().filter_map(|pool| budget::next_change(budget::all(pool), world.now));
-        Some(Self { outlines, blocked: world.claim_events(BLOCKED), probed: world.now, end: budget_changes.fold(named, Time::min) })
+        Some(Self { outlines, blocked: world.blocked_claims(), probed: world.now, end: budget_changes.fold(named, Time::min) })
     }
 
     /// Whether a pass would read something else than the idle one did.
     pub(super) fn is_outdated(&self, world: &World) -> bool {
-        world.has_news() || world.claim_events(BLOCKED) != self.blocked
+        world.has_news() || world.blocked_claims() != self.blocked
     }
 
     /// Whether the pass at `now` would repeat the idle one. `probe` returns the decision at a later time.
@@ -133,8 +132,6 @@ mod tests {
             before: Vec::new(),
             running: Vec::new(),
             start: None,
-            after: Vec::new(),
-            opening: None,
             assessment: Box::default(),
             action: Action::Idle,
             detail: String::new(),

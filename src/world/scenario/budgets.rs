@@ -11,7 +11,7 @@ use noderotation_core::{
     },
     schedule::window::Occurrence,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(crate) const UNDERUTILIZED: &str = "Underutilized";
 
@@ -31,17 +31,12 @@ pub(crate) fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range
     is_allowed_inside && !periods_between_windows(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
 }
 
-/// Returns the NodePool's disruption budgets, without noderotation's own, preceded by one that forbids drift.
-pub(crate) fn without_drift(pool: &NodePool) -> Vec<Value> {
-    [json!({"nodes": "0", "reasons": [DRIFTED]})].into_iter().chain(budget::of_others(pool)).collect()
-}
-
 /// Whether a NodePool disruption budget (`entry`) applies to this disruption reason.
 pub(crate) fn is_about(entry: &Value, reason: &str) -> bool {
     entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|one| one == reason))
 }
 
-/// Whether the NodePool's disruption budgets, ignoring noderotation's own, allow a disruption for `reason` at some
+/// Whether the NodePool's disruption budgets, ignoring those that an earlier version left, allow a disruption for `reason` at some
 /// point in `time`.
 fn allows(pool: &NodePool, reason: &str, time: Range<Time>) -> bool {
     let mut entries = budget::of_others(pool);

@@ -81,7 +81,6 @@ pub(crate) struct Forecast {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Drifted {
-    pub drift_in_windows: bool,
     pub replace_drifted: bool,
     pub in_window: usize,
     pub elsewhere: usize,

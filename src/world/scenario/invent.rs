@@ -14,11 +14,10 @@ use noderotation_core::{
         time::{Time, later},
     },
     pods::template::Rules,
-    policy::{Policy, resolve::governing},
+    policy::{Policy, drift::with_drift_budget, resolve::governing},
 };
 use serde_json::json;
 
-use super::budgets;
 use crate::world::{
     fleet::{NodeSpec, POD_START, POD_START_WITH_VOLUME, PoolSpec, WorkloadSpec},
     size::{DEVICES, Size},
@@ -284,7 +283,7 @@ pub(crate) fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [Poo
     for spec in &mut *pools {
         if governing(policies, &spec.pool.metadata.labels).iter().any(|policy| policy.settings.replace_drifted) {
             spec.unchanged = Some(spec.pool.clone());
-            spec.pool.spec.disruption["budgets"] = budgets::without_drift(&spec.pool).into();
+            spec.pool.spec.disruption["budgets"] = with_drift_budget(&spec.pool).into();
         }
     }
     pools.iter().any(|spec| spec.unchanged.is_some())

@@ -10,8 +10,6 @@ use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use noderotation_core::{
     api::{
-        budget,
-        budget::Nodes,
         deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
         keys,
@@ -258,11 +256,6 @@ impl Objects {
     /// progress.
     fn pool_spec(&self, given: &Shared<NodePool>, from: Time) -> PoolSpec {
         let mut pool = given.clone();
-        if budget::has_ours(&pool) {
-            // Drift that is currently blocked stays blocked until the first pass.
-            let budgets = budget::of_others(&pool).into_iter().chain([budget::for_drift(Nodes::Count(0))]).collect();
-            pool.spec.disruption["budgets"] = budgets;
-        }
         pool.metadata.annotations.retain(|key, _| !is_rotation_state(key));
         if pool.reconciling_until(from).is_some() {
             pool.status.conditions.clear();

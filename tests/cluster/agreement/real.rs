@@ -53,21 +53,15 @@ pub async fn play(scenes: &[Scene]) -> Played {
 }
 
 async fn rotate(passes: &Passes, scenes: &[Scene], chronicle: &Chronicle, teller: &mut Teller, operator: &mut Operator) -> Duration {
+    sleep(AGE).await;
+    passes.apply(&Vec::from_iter(scenes.iter().map(Scene::policy))).await;
     let (began, mut next, mut slowest, mut told, mut idle) = (Instant::now(), Instant::now(), Duration::ZERO, 0, 0);
-    // Karpenter's replacement for a marked node also brings nodes for the waiting Pods of all other pools, and fails if one
-    // of them does. So the scenes with placeholders begin after Karpenter has planned for the marks.
-    let (marked, mut others): (Vec<&Scene>, Vec<&Scene>) =
-        scenes.iter().partition(|scene| scene.policy()["spec"]["surge"]["by"] == "Karpenter");
-    passes.apply(&marked.iter().map(|scene| scene.policy()).collect::<Vec<_>>()).await;
     while idle <= IDLE {
         for version in chronicle.since(told) {
             told += 1;
             teller.see(version.at, vec![seen(&version)]);
         }
         operator.act(now(), teller).await;
-        if began.elapsed() > AGE && marked.iter().all(|scene| !teller.rows(scene.name).is_empty()) {
-            passes.apply(&others.drain(..).map(Scene::policy).collect::<Vec<_>>()).await;
-        }
         if Instant::now() < next {
             sleep(PAUSE).await;
             continue;

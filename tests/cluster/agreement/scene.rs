@@ -75,13 +75,6 @@ impl Scene {
         }
     }
 
-    /// Karpenter replaces the first node.
-    fn marked(name: &'static str) -> Self {
-        let fields = vec![("ageThreshold", json!("100h")), ("surge", json!({"by": "Karpenter"}))];
-        let budget = json!({"spec": {"disruption": {"budgets": [{"nodes": "1"}]}}});
-        Self { fields, ..Self::new(name) }.deed(&[], 0, Deed::Pool(budget)).deed(&[], 0, Deed::Request("a"))
-    }
-
     fn field(mut self, path: &'static str, value: Value) -> Self {
         self.fields.push((path, value));
         self
@@ -151,8 +144,6 @@ pub fn scenes() -> Vec<Scene> {
         Scene { pods: (3, 2), away: 3, ..Scene::new("wide") },
         // Another Node has room.
         Scene { pods: (1, 5), spare: true, ..Scene::new("absorbed") },
-        Scene::marked("marked"),
-        Scene { pods: (1, 5), spare: true, ..Scene::marked("roomy") },
         // No node is launched. The second attempt comes after a pause.
         Scene { stall: Stall::Limits, ..Scene::new("late") }
             .field("surge.readyTimeout", json!("8s"))

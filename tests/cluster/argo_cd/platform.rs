@@ -1,5 +1,5 @@
 //! A user's cluster before the installation, with its NodePools and workloads in Git. The NodePool `web` has two nodes
-//! and the README's policy. `tools` has `driftInWindows`, so that passes write its disruption budgets.
+//! and the README's policy. `tools` has a policy of its own, and no nodes yet.
 
 use control_plane::{ArgoCd, ControlPlane, Options, Pool, Workload};
 use serde_json::Value;
@@ -62,7 +62,7 @@ pub fn deployment(workload: Workload, annotations: Option<Value>) -> Value {
 
 /// Writes both policies, with a window that is always open and without pauses.
 fn write_policies(apps: &Applications<'_>) {
-    let tools = by_placeholder("tools").with("driftInWindows", true);
+    let tools = by_placeholder("tools");
     let web = snippet("README.md", "# policies.yaml").with("maintenanceWindows", tools["spec"]["maintenanceWindows"].clone());
     apps.write(&format!("{POLICY_DIRECTORY}/policies.yaml"), &[web.with("surge.cooldownAfter", "0s"), tools]);
 }

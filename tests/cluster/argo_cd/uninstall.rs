@@ -9,7 +9,7 @@ use crate::{
     pools::{large, pool},
 };
 
-/// How a placeholder, a cordon, a taint, a protected node and a disruption budget appear in the objects.
+/// How a placeholder, a cordon, a taint, a protected node and the drift budget appear in the objects.
 const TRACES: [&str; 5] = ["noderotation-surge-", "\"unschedulable\"", "PreferNoSchedule", "karpenter.sh/do-not-disrupt", "Drifted"];
 
 /// `application` has the policies, and `delete` are kubectl's arguments for the last step.
@@ -22,7 +22,6 @@ pub async fn during_a_rotation(passes: &Passes, application: &str, delete: &str)
     passes.plane.hold_new_nodes().unwrap();
     passes.operator("rotate --yes --pool web").await.succeeded();
     passes.until("a rotation waits for its replacement node", async || traces(passes).await == TRACES).await;
-    assert!(passes.pool_annotation("tools", "drift-budgets").await.is_some());
 
     // If the directory disappears with its last file, nothing is pruned, and the manual's check shows that.
     apps.run(&format!("rm {POLICY_DIRECTORY}/policies.yaml"));

@@ -1,4 +1,4 @@
-//! Twenty pools from seeds, each replaced twice: by placeholder, by marks, and by Karpenter alone after a new image.
+//! Twenty pools from seeds, each replaced twice: by passes, and by Karpenter alone after a new image.
 
 use control_plane::Workload;
 use futures::future::join_all;
@@ -11,10 +11,7 @@ use super::{
     ec2::{SIZES, ZONES},
     fleet::{Fleet, Rotation, is_in},
 };
-use crate::{
-    policy::{With, by_karpenter, by_placeholder},
-    pools::pool,
-};
+use crate::{policy::by_placeholder, pools::pool};
 
 const FAMILIES: [&[&str]; 7] = [
     &["t3", "t3a"],
@@ -34,16 +31,7 @@ async fn by_placeholder_no_pod_waits_no_node_is_left_over_and_no_pool_costs_more
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn by_marks_no_pod_waits() {
-    let policy = |name: &str| by_karpenter(name, 1).with("surge.readyTimeout", "10m");
-    let all = twice(async |fleet, pods| fleet.rotate(policy(&fleet.name), pods, 1).await).await;
-    let wrong: Vec<_> = all.iter().filter(|rotation| !rotation.is_done || rotation.wait > 0).collect();
-    assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
-/// The figures to compare those of marks with.
+/// The figures to compare those of passes with.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn karpenter_alone_replaces_the_same_pools() {

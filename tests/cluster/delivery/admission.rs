@@ -1,12 +1,16 @@
-//! The shipped admission policies refuse changes that RBAC allows to a stolen token.
+//! The shipped admission policies refuse changes that RBAC allows to a stolen token, and allow those of a pass.
 
 use std::time::Duration;
 
 use control_plane::ControlPlane;
-use noderotation_core::api::{budget, budget::Nodes, keys};
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use super::kustomizations::{over, with_lines, without_karpenter};
+use crate::{
+    passes::Passes,
+    pools::{large, pool},
+};
 
 const SPEC: &str = "spec must not be changed";
 const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must not be changed";
@@ -14,19 +18,15 @@ const KEYS: &str = "metadata.annotations and metadata.labels must not be changed
 
 /// The kind of an object, a patch, and a part of the answer. Changes of a NodeClaim's spec are missing, because
 /// Karpenter's CRD refuses them for everybody.
-fn patches() -> [(&'static str, Value, &'static str); 17] {
+fn patches() -> [(&'static str, Value, &'static str); 18] {
     let beside_the_default = |budget: Value| json!({"spec": {"disruption": {"budgets": [{"nodes": "10%"}, budget]}}});
-    let mut unreadable = budget::for_drift(Nodes::Count(0));
-    unreadable["schedule"] = json!("0 3 * * sat-sun");
+    let of_earlier_version = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"});
     [
         ("nodepools", beside_the_default(json!({"nodes": "0", "reasons": ["Drifted"]})), SPEC),
-        ("nodepools", beside_the_default(unreadable), SPEC),
-        (
-            "nodepools",
-            json!({"metadata": {"annotations": {keys::DRIFT_BUDGETS: r#"[{"nodes":"0","reasons":["Drifted"]}]"#}}}),
-            "disruption budgets that noderotation does not manage",
-        ),
-        ("nodeclaims", json!({"metadata": {"annotations": {keys::HASH: null}}}), "must not be removed"),
+        ("nodepools", beside_the_default(of_earlier_version), SPEC),
+        ("nodepools", json!({"metadata": {"annotations": {keys::DRIFT_BUDGETS: r#"[{"nodes":"10%"}]"#}}}), "may only be removed"),
+        ("nodeclaims", json!({"metadata": {"annotations": {keys::HASH: "1"}}}), KEYS),
+        ("nodeclaims", json!({"metadata": {"annotations": {keys::HASH: null}}}), KEYS),
         ("nodes", json!({"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}), SPEC),
         ("nodes", json!({"metadata": {"finalizers": null}}), METADATA),
         ("nodes", json!({"metadata": {"labels": {"team": "a"}}}), KEYS),
@@ -84,6 +84,33 @@ pub async fn a_stolen_token_can_only_make_the_changes_of_a_pass(plane: &ControlP
         "type": "Normal",
     });
     refused(plane, &["create", "--filename=-"], &event.to_string(), "metadata.namespace must be default").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_pass_may_remove_what_an_earlier_version_left() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &large("web", 1)).await;
+    refused(&passes.plane, &["label", "nodepool", "web", "a=b"], "", KEYS).await;
+    let claim = passes.only_claim("web").await;
+    let node = passes.node(&claim).await;
+    let records = [
+        (keys::MARKS, json!({"claims": {&claim: {"reason": "Age"}}})),
+        (keys::MOVED, json!({"drains": {}, "protected": [claim]})),
+        (keys::DRIFT_BUDGETS, json!([])),
+        (keys::BUDGETS_PUT_BACK, json!({})),
+    ];
+    for (key, record) in records {
+        passes.kubectl(&format!("annotate nodepool web {key}={record}")).await;
+    }
+    passes.kubectl(&format!("annotate node {node} {}=true noderotation.io/do-not-disrupt-owned=true", keys::DO_NOT_DISRUPT)).await;
+    passes.kubectl(&format!("label node {node} {}=true", keys::MARKED)).await;
+    passes.apply(&[placeholder(&claim)]).await;
+
+    passes.idle(2).await;
+    passes.wait_for("the placeholder is gone", async || passes.placeholders().await.is_empty()).await;
+    assert_eq!(passes.leftovers().await, Vec::<String>::new());
+    assert!(!passes.kubectl(&format!("get node {node} -o json")).await.contains(keys::DO_NOT_DISRUPT));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -685,7 +685,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 62m
     alertname: NoderotationShortLead
@@ -697,7 +697,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 70m
     alertname: NoderotationShortLead
@@ -718,7 +718,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 41m
     alertname: NoderotationShortLead
@@ -730,7 +730,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 42m
     alertname: NoderotationShortLead
@@ -742,7 +742,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 43m
     alertname: NoderotationShortLead
@@ -754,7 +754,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 44m
     alertname: NoderotationShortLead
@@ -766,7 +766,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes in NodePool web expire too soon for their policy
-        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
         runbook_url: docs/runbook.md#noderotationshortlead
 - name: 'NoderotationShortLead: all is well'
   interval: 1m
@@ -1359,32 +1359,6 @@ tests:
   - {series: 'noderotation_policy_conflict{nodepool="api"}', values: 1x59}
   alert_rule_test:
   - {eval_time: 30m, alertname: NoderotationNeedsRepair, exp_alerts: []}
-- name: 'NoderotationMarkIgnored: from minute 10 on'
-  interval: 1m
-  input_series: [{series: 'noderotation_mark_ignored{nodepool="web"}', values: 0x9 1x49}]
-  alert_rule_test:
-  - {eval_time: 24m, alertname: NoderotationMarkIgnored, exp_alerts: []}
-  - eval_time: 26m
-    alertname: NoderotationMarkIgnored
-    exp_alerts:
-    - exp_labels: {nodepool: web, severity: warning}
-      exp_annotations:
-        summary: Karpenter is not replacing the marked nodes in NodePool web
-        description: The NodePool falls back to rotation with a placeholder Pod, one node at a time.
-        runbook_url: docs/runbook.md#noderotationmarkignored
-- name: 'NoderotationDriftNotHeld: from minute 10 on'
-  interval: 1m
-  input_series: [{series: 'noderotation_drift_not_held{nodepool="web"}', values: 0x9 1x49}]
-  alert_rule_test:
-  - {eval_time: 24m, alertname: NoderotationDriftNotHeld, exp_alerts: []}
-  - eval_time: 26m
-    alertname: NoderotationDriftNotHeld
-    exp_alerts:
-    - exp_labels: {nodepool: web, severity: warning}
-      exp_annotations:
-        summary: driftInWindows has no effect on NodePool web
-        description: noderotation can't write the NodePool's disruption budgets, so drifted nodes are replaced at any hour, or never. The Event DriftNotHeld reports the cause and the fix.
-        runbook_url: docs/runbook.md#noderotationdriftnotheld
 - name: 'NoderotationEndlessDrift: from minute 10 on'
   interval: 1m
   input_series: [{series: 'noderotation_drift_endless{nodepool="web"}', values: 0x9 1x49}]
@@ -1455,6 +1429,18 @@ tests:
         description: Each pass reaches one of its limits before it has checked this NodePool. The log of a pass names the limit.
         runbook_url: docs/runbook.md#noderotationpostponed
   - {eval_time: 42m, alertname: NoderotationPostponed, exp_alerts: []}
+- name: 'NoderotationActionNeeded: an incomplete upgrade'
+  interval: 1m
+  input_series: [{series: 'noderotation_problem{nodepool="web",reason="UpgradeIncomplete"}', values: 1x70}]
+  alert_rule_test:
+  - eval_time: 61m
+    alertname: NoderotationActionNeeded
+    exp_alerts:
+    - exp_labels: {nodepool: web, reason: UpgradeIncomplete, severity: warning}
+      exp_annotations:
+        summary: "NodePool web needs action: UpgradeIncomplete"
+        description: "To see the problem and its remedy, run: noderotation status web"
+        runbook_url: docs/runbook.md#noderotationactionneeded
 - name: 'NoderotationActionNeeded: a missing budget for 2 hours, a freeze for 25, and a freeze with a break'
   interval: 1m
   input_series:

@@ -1,13 +1,13 @@
 //! What survives an apply by Flux or Argo CD, as `docs/gitops.md` describes, with `kubectl` in the place of these tools.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use control_plane::{ControlPlane, Options, Pool};
 use serde_json::{Value, json};
 
 use super::{
     commands::{RunBy, of_page},
-    readers_folder, root,
+    root,
 };
 use crate::{
     pools::name,
@@ -59,37 +59,21 @@ pub async fn stops_survive_as_documented(plane: &ControlPlane, pool: &Pool, oper
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn printed_commands_give_budgets_and_labels_an_owner_that_flux_leaves_alone() {
+async fn printed_commands_give_labels_an_owner_that_flux_leaves_alone() {
     let plane = ControlPlane::start(Options::default()).await.unwrap();
-    let folder = readers_folder();
-    let run = |script: &str| bash(&plane, folder.path(), script).succeeded();
-    let own_budget = json!({"nodes": "50%", "reasons": ["Empty"]});
-    let in_git =
-        |pool: Pool, budgets: Value| pool.spec("disruption", json!({"consolidateAfter": "0s", "budgets": budgets})).objects().remove(1);
-    let web = in_git(Pool::new("web"), json!([{"nodes": "0", "reasons": ["Drifted"]}, own_budget]));
-    let fixed = in_git(Pool::new("fixed").replicas(2), json!([own_budget]));
-    fs::write(folder.path().join("pools.json"), json!([web, fixed]).to_string()).unwrap();
-    apply(&plane, &web).await;
-    apply(&plane, &fixed).await;
+    let run = |script: &str| bash(&plane, plane.directory(), script).succeeded();
+    let manifest = Pool::new("web").objects().remove(1);
+    apply(&plane, &manifest).await;
     run("kubectl create namespace shop");
 
-    let report = run("noderotation init --window 'daily 01:00-05:00' --nodes 4 -f pools.json").log;
-    let of_init = report.lines().map(|line| line.trim().to_owned()).filter(|line| line.starts_with("kubectl patch nodepool fixed "));
-    let of_pages = ["by-karpenter", "policies", "workloads"].map(|page| of_page(&root(), &format!("docs/{page}.md"), RunBy::ControlPlane));
-    let is_meant = |command: &String| command.starts_with("kubectl patch nodepool") || command.starts_with("kubectl label");
-    for command in of_init.chain(of_pages.concat().into_iter().filter(is_meant)) {
+    let of_pages = ["policies", "workloads"].map(|page| of_page(&root(), &format!("docs/{page}.md"), RunBy::ControlPlane));
+    for command in of_pages.concat().iter().filter(|command| command.starts_with("kubectl label")) {
         run(&command.replace("POOL", "web"));
     }
 
     assert_eq!(owners(&plane.read("/api/v1/namespaces/shop").await.unwrap(), "/f:metadata/f:labels/f:noderotation.io~1move"), [OURS]);
-    for mut manifest in [web, fixed] {
-        manifest["spec"]["disruption"].as_object_mut().unwrap().remove("budgets");
-        apply_as_flux(&plane, &manifest).await;
-        let pool = plane.read(&path_of(&manifest)).await.unwrap();
-        assert!(pool["spec"]["disruption"]["budgets"].as_array().unwrap().contains(&own_budget), "{pool:#}");
-        assert_eq!(owners(&pool, "/f:spec/f:disruption/f:budgets"), [OURS], "{pool:#}");
-        assert_eq!(owners(&pool, "/f:metadata/f:labels/f:rotation-policy"), [OURS], "{pool:#}");
-    }
+    apply_as_flux(&plane, &manifest).await;
+    assert_eq!(owners(&plane.read(POOL).await.unwrap(), "/f:metadata/f:labels/f:rotation-policy"), [OURS]);
 }
 
 /// Returns the field managers of a field, given as a JSON pointer into `fieldsV1`.

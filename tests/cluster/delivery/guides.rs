@@ -76,7 +76,7 @@ impl Reader {
         let [start, end] = [later, later + TimeDelta::hours(4)].map(|time| time.format("%R").to_string());
         let windows = json!({"spec": {"maintenanceWindows": [{"timezone": "UTC", "days": ["Mon-Sun"], "start": start, "end": end}]}});
         self.type_in(&format!("kubectl patch rotationpolicy by-placeholder --type=merge -p '{windows}'"));
-        for guide in ["guides/max-age", "guides/new-image", "guides/spot", "guides/large-pools", "by-karpenter"] {
+        for guide in ["guides/max-age", "guides/new-image", "guides/spot", "guides/large-pools"] {
             of_page(&root(), &format!("docs/{guide}.md"), RunBy::ControlPlane).iter().for_each(|command| self.type_in(command));
             self.passes.idle(1).await;
             let policy: Value = self.passes.plane.read(&format!("{POLICIES}/by-placeholder")).await.unwrap();

@@ -10,12 +10,12 @@ use super::{
     admission::{placeholder, refused_as},
     commands::{RunBy, of_page, pages},
     cronjob::{as_in_pod, started},
-    list, readers_folder, root,
+    list, readers_folder, removal, root,
 };
 use crate::{
     deploy_tools::installed,
     passes::{CADENCE, LIMIT, NAMESPACE, annotation},
-    policy::{With, once},
+    policy::once,
     pools::{name, pool},
     shell::{Finish, Pass, bash},
 };
@@ -56,7 +56,7 @@ async fn life(version: &str, names: Names) {
 
     release.change_values(json!({
         "serviceAccount": {"name": names.account}, "people": {"enabled": true},
-        "policies": {"web": once("web").with("driftInWindows", true)["spec"]},
+        "policies": {"web": once("web")["spec"]},
     }));
     release.refuses(&format!("{install} --set policies.web.suspended=true"), "'suspended'");
     assert!(bash(&release.plane, release.folder.path(), &check).succeeded().stdout.contains("by-placeholder"));
@@ -158,13 +158,16 @@ impl Release {
         self.plane.hold_new_nodes().unwrap();
         self.type_in("kubectl annotate nodepool web noderotation.io/last-rotation-at-").succeeded();
         self.passes_until(pod, async || self.placeholders().await > 0).await;
+        self.type_in(&removal::add_earlier_budgets("web")).succeeded();
         let traces = || self.type_in("kubectl get nodes,nodepools -o jsonpath='{.items[*].spec}'").succeeded().stdout;
         assert!(["unschedulable", "Drifted"].iter().all(|word| traces().contains(word)), "{}", traces());
 
         self.type_in("kubectl delete rotationpolicies --all").succeeded();
-        let is_told =
-            async || Ok(self.type_in(uninstall).log.contains("NodePool web still has a rotation in progress or disruption budgets"));
+        let is_told = async || Ok(self.type_in(uninstall).log.contains("NodePool web still has a rotation in progress"));
         self.plane.wait_for("the uninstall names the pool", Duration::from_secs(30), is_told).await.unwrap();
+        let names_the_script = async || self.type_in(uninstall).log.contains("Run the commands that docs/held-drift.sh prints");
+        self.passes_until(pod, names_the_script).await;
+        self.type_in(&format!("{} | bash -e", removal::documented().held_drift.trim())).succeeded();
         self.passes_until(pod, async || self.type_in(uninstall).code == Some(0)).await;
         assert!(!["unschedulable", "Drifted"].iter().any(|word| traces().contains(word)), "{}", traces());
 

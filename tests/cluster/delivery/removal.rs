@@ -1,12 +1,13 @@
 //! The documented commands remove the program completely, even during rotations.
 
 use control_plane::{Pool, Workload};
+use noderotation_core::api::keys;
 use serde_json::{Value, json};
 
 use super::{blocks, kustomizations::over, list, root};
 use crate::{
     passes::{NAMESPACE, Passes, annotation},
-    policy::{With, by_karpenter, policy},
+    policy::{by_placeholder, policy},
     pools::{large, pool},
     shell::bash,
 };
@@ -17,7 +18,7 @@ pub struct Documented {
     pub policies_left: String,
     /// Commands that list marked Nodes, and rotations in flight.
     pub left: [String; 2],
-    held_drift: String,
+    pub held_drift: String,
     rest: String,
     clean_up: String,
     /// Commands that list the NodePool disruption budgets, and remove the Namespace label.
@@ -29,6 +30,18 @@ pub fn documented() -> Documented {
     let [policies, policies_left, left, held_drift, rest, _by_helm, clean_up, own_changes] = all;
     let left: Vec<String> = left.lines().map(str::to_owned).collect();
     Documented { policies, policies_left, left: left.try_into().expect("two lines"), held_drift, rest, clean_up, own_changes }
+}
+
+/// Returns the command that gives a NodePool an open and a closing disruption budget, as an earlier version wrote them.
+pub fn add_earlier_budgets(pool: &str) -> String {
+    let entry = |nodes, schedule| json!({"nodes": nodes, "reasons": ["Drifted"], "schedule": schedule, "duration": "7997h37m0s"});
+    let entries = [entry("1", "* * * * *"), entry("0", "0 0 1 1 *")];
+    let patch = json!(entries.each_ref().map(|entry| json!({"op": "add", "path": "/spec/disruption/budgets/-", "value": entry})));
+    format!(
+        "kubectl patch nodepool {pool} --field-manager=noderotation --type=json --patch '{patch}' \
+         && kubectl annotate nodepool {pool} --field-manager=noderotation noderotation.io/drift-budgets='{}'",
+        json!(entries)
+    )
 }
 
 /// Runs a command as a person would, in the folder of their kustomization.
@@ -133,18 +146,46 @@ async fn the_script_deletes_placeholders_and_no_other_pod() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn the_script_removes_marks_taints_and_budgets() {
+async fn the_script_removes_taints_and_what_an_earlier_version_left() {
     let passes = Passes::quick().await;
-    crate::pools::fill(&passes.plane, &pool("web"), 1, 1).await;
+    // Two nodes are spared the taint, so it takes a third.
+    passes.launch(&pool("web"), &large("web", 3)).await;
     passes.plane.stop_karpenter();
     let fields = "get nodes,nodeclaims,nodepools -o jsonpath={.items[*].spec}{.items[*].metadata.annotations}{.items[*].metadata.labels}";
     let before = passes.kubectl(fields).await;
-    passes.restart(by_karpenter("web", 1).with("driftInWindows", true)).await;
-    passes.idle(1).await;
-    let during = passes.kubectl(fields).await;
-    assert!(["PreferNoSchedule", "hash-was", "Drifted"].iter().all(|word| during.contains(word)), "{during}");
+    passes.restart(by_placeholder("web")).await;
+    passes.until("a node is tainted", async || passes.kubectl(fields).await.contains("PreferNoSchedule")).await;
+    shell(&passes, &add_earlier_budgets("web"));
+    let hash = passes.pool("web").await["metadata"]["annotations"][keys::HASH].as_str().unwrap().to_owned();
+    passes.kubectl(&format!("annotate nodeclaims --all --overwrite {}=other noderotation.io/hash-was=v3/{hash}", keys::HASH)).await;
+
     shell(&passes, &documented().clean_up);
+    // Kubernetes removes the taint of a cordon a moment later.
+    passes.wait_for("no node is cordoned", async || !passes.kubectl(fields).await.contains("unschedulable")).await;
     assert_eq!(passes.kubectl(fields).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_budgets_of_an_earlier_version_are_reported_with_a_command_that_returns_the_list_to_its_manifest() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web").budget("7")).await;
+    shell(&passes, &add_earlier_budgets("web"));
+    // The first versions could only recognize their entries by the annotation.
+    let (own, listed) = (json!({"nodes": "3", "reasons": ["Drifted"]}), json!({"nodes": "2", "reasons": ["Drifted"]}));
+    passes.install(&pool("first").spec("disruption", json!({"consolidateAfter": "Never", "budgets": [own, listed]}))).await;
+    passes.kubectl(&format!("annotate nodepool first {}=[{listed}]", keys::DRIFT_BUDGETS)).await;
+    let manifest = pool("web").budget("8").objects().remove(1).to_string();
+    let apply = async || passes.plane.run_kubectl(&["apply", "--server-side", "--dry-run=server", "--filename=-"], &manifest).await;
+    assert!(apply().await.unwrap_err().0.contains(r#"conflict with "noderotation""#));
+
+    let held_drift = documented().held_drift;
+    shell(&passes, &shell(&passes, &held_drift));
+    let nodes = passes.kubectl("get nodepools -o jsonpath={.items[*].spec.disruption.budgets[*].nodes}").await;
+    assert_eq!((nodes.trim(), shell(&passes, &held_drift).as_str()), ("3 7", ""));
+    apply().await.unwrap();
+    passes.good_pass().await;
+    assert_eq!(passes.leftovers().await, Vec::<String>::new());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -243,7 +243,7 @@ async fn the_trial_refuses_wrong_input_and_a_cluster_in_which_a_pass_would_touch
     user.types(&format!("{} && kubectl get namespace noderotation-trial -o jsonpath={{.status.phase}} | grep Active", user.clean_up))
         .succeeded();
     user.types("kubectl annotate nodepool web noderotation.io/active-rotation=gone").succeeded();
-    assert_refused(&agreed, "NodePool web has marks of an earlier installation");
+    assert_refused(&agreed, "NodePool web has annotations or labels of an earlier installation");
     user.plane.apply_kustomization(&root().join("kustomize/without-cronjob")).await.unwrap();
     assert_refused(&agreed, "clusterrole.rbac.authorization.k8s.io/noderotation, and a pass of the trial would act on all pools");
     user.plane.apply_objects(&[policy(POOL)]).await.unwrap();

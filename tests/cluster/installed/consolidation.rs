@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{as_in_readme, deploy_stateful, kubelet::Kubelets, single, start, unmanaged_node};
 use crate::{
     passes::Passes,
-    policy::{With, by_karpenter, by_placeholder},
+    policy::{With, by_placeholder},
     pools::{pool, slow_to_stop},
     surge::benchmark::Benchmark,
 };
@@ -47,7 +47,6 @@ async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
     let cases = [
         (consolidating("at-once", "0s"), ["5", "1"], single("at-once", "at-once", "4")),
         (consolidating("minute", "1m"), ["5", "1"], single("minute", "minute", "4")),
-        (consolidating("marks", "0s"), ["5", "1"], single("marks", "marks", "4")),
         (consolidating("apart", "0s"), ["1", "5"], single("apart", "apart", "2500m").pod_spec("affinity", apart_from("apart-db"))),
         (consolidating("shy", "0s"), ["1", "1"], single("shy", "shy", "2500m")),
         (consolidating("slots", "0s"), ["5", "1"], single("slots", "slots", "4")),
@@ -56,7 +55,6 @@ async fn no_bystander_is_consolidated_into_the_replacement_during_rollouts() {
     join_all(cases.iter().map(|(pool, cpus, bystander)| fill(&passes, pool, *cpus, bystander.clone()))).await;
     let pools = cases.each_ref().map(|(pool, ..)| pool.name());
     let policy = |pool| match pool {
-        "marks" => by_karpenter(pool, 1),
         "slots" => by_placeholder(pool).with("surge.maxSurge", 3),
         // The first placeholder repels nothing, so only its size keeps the bystander away until the rollouts.
         "shy" => by_placeholder(pool).with("surge.wholeNodeReservation", true),

@@ -13,7 +13,7 @@ use crate::{
     ordinary::workloads::ZONES,
     passes::Passes,
     placement::volume,
-    policy::{by_karpenter, by_placeholder},
+    policy::by_placeholder,
     pools::{is_deleting, name},
     shell::program,
     stranded::{assert_says, assert_screens_say, hostname, in_zones, term},
@@ -168,20 +168,18 @@ async fn launch_third_zone(passes: &Passes, pool: &str, labels: Value) {
 #[ignore = "make verify"]
 async fn a_member_whose_spread_forbids_the_zone_of_its_volume_holds_its_node_and_no_other_does() {
     let passes = Passes::quick().await;
-    let pools = ["skewed", "marked", "two-zones", "shared"];
+    let pools = ["skewed", "two-zones", "shared"];
     join_all(pools.map(|pool| launch_members(&passes, pool))).await;
     // In `shared`, the spread also counts the Pod of another workload.
-    let third = [("skewed", json!({})), ("marked", json!({})), ("shared", json!({"app": "shared"}))];
+    let third = [("skewed", json!({})), ("shared", json!({"app": "shared"}))];
     join_all(third.map(|(pool, labels)| launch_third_zone(&passes, pool, labels))).await;
-    let policy = |pool| if pool == "marked" { by_karpenter(pool, 1) } else { by_placeholder(pool) };
-    passes.install(&in_zones("marked", &ZONES).budget("100%")).await;
-    join_all(pools.map(|pool| passes.restart(policy(pool)))).await;
+    join_all(pools.map(|pool| passes.restart(by_placeholder(pool)))).await;
 
-    let totals = [("skewed", 2), ("marked", 2), ("two-zones", 2), ("shared", 3)];
+    let totals = [("skewed", 2), ("two-zones", 2), ("shared", 3)];
     passes.until_totals(&totals.map(|(pool, nodes)| (pool, json!({"success": nodes})))).await;
     passes.keep_running(10).await;
     passes.kubectl("rollout status statefulsets --timeout=1m").await;
-    assert_screens_say(&passes, &["Pod default/skewed-0 would stay Pending", "Pod default/marked-0 would stay Pending"]).await;
+    assert_screens_say(&passes, &["Pod default/skewed-0 would stay Pending"]).await;
 
     // A request shows what the hold has prevented.
     let node = passes.read(&format!("{PODS}/skewed-0")).await["spec"]["nodeName"].take();

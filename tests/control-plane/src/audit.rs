@@ -21,7 +21,7 @@ pub struct Request {
     pub namespace: String,
     pub name: String,
     pub path: String,
-    /// The log has it only for NodeClaims.
+    /// The log has it only for NodeClaims and NodePools.
     pub body: Value,
     pub code: u64,
     /// Start and end.

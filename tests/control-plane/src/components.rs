@@ -15,7 +15,7 @@ apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
-- {level: Request, verbs: [create, update, patch, delete], resources: [{group: karpenter.sh, resources: [nodeclaims]}]}
+- {level: Request, verbs: [create, update, patch, delete], resources: [{group: karpenter.sh, resources: [nodeclaims, nodepools]}]}
 - {level: None, verbs: [get, list, watch], userGroups: ['system:masters']}
 - {level: Metadata}
 ";

@@ -31,8 +31,8 @@ use super::{
     trouble::{Cause, Trouble, down, is_old},
 };
 use crate::{
-    marks::night::Night,
     mixed::{AGE_THRESHOLD, minute},
+    night::Night,
     operator::Operator,
     scenario::one_of,
 };

@@ -15,7 +15,7 @@ use noderotation_core::{
 };
 use serde_json::{Value, json};
 
-use crate::{marks::night::Night, mixed, mixed::minute, operator::Operator, scenario::begin};
+use crate::{mixed, mixed::minute, night::Night, operator::Operator, scenario::begin};
 
 /// More seconds than a night has.
 const NEVER: i64 = 1_000_000;

@@ -52,7 +52,7 @@ fn look_with(night: &Night, fault: impl Fn(&Need) -> Option<Unread>) -> (Look, B
     (decide_with_facts(&cluster, view, &config, &night.schedules).now_or_never().unwrap(), cluster.asked.take())
 }
 
-/// A bad night of each method. The seed also chooses whether Pods roll, and whether workloads or DaemonSets fail.
+/// A bad night. The seed also chooses whether Pods roll, and whether workloads or DaemonSets fail.
 fn troubled_night(seed: u64) -> Night {
     let mut scenario = bad_night(seed, &mut Pcg64Mcg::seed_from_u64(seed));
     if seed / 4 % 2 == 1 {
@@ -78,7 +78,6 @@ enum Harm {
     LosesWatch,
     StartsMore,
     MovesOtherPods,
-    OpensMore,
 }
 
 fn harms([before, whole, part]: &[After; 3]) -> Vec<Harm> {
@@ -89,7 +88,6 @@ fn harms([before, whole, part]: &[After; 3]) -> Vec<Harm> {
         // It may start another node in place of the one that it can't check.
         (Harm::StartsMore, part.disrupted.len() > whole.disrupted.len()),
         (Harm::MovesOtherPods, !part.moved.is_subset(&whole.moved)),
-        (Harm::OpensMore, part.drift_budget > whole.drift_budget.max(before.drift_budget)),
     ];
     found.into_iter().filter_map(|(harm, is_found)| is_found.then_some(harm)).collect()
 }
@@ -100,9 +98,8 @@ fn is_excused(need: &Need, why: &Unread, harm: Harm) -> bool {
         (_, Unread::Failed(_) | Unread::Forbidden(_) | Unread::Postponed(_)) => false,
         // The workload is no longer watched, so nothing waits for it. A halt stays.
         (Need::PodsOf(_), Unread::OverLimit(_)) => harm != Harm::EndsHalt,
-        // A new node shows nothing about its AMI, and an old one is held and leaves its slot to drift.
-        (Need::PodsOn(_), Unread::OverLimit(_)) => matches!(harm, Harm::StartsMore | Harm::MovesOtherPods | Harm::OpensMore),
-        (Need::BudgetsIn(_), Unread::OverLimit(_)) => harm == Harm::OpensMore,
+        // A new node shows nothing about its AMI, and an old one is held.
+        (Need::PodsOn(_), Unread::OverLimit(_)) => matches!(harm, Harm::StartsMore | Harm::MovesOtherPods),
         (_, Unread::OverLimit(_)) => false,
     }
 }

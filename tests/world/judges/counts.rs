@@ -1,28 +1,20 @@
-//! Nothing is counted twice or wrongly, also after passes have stopped and Events are gone. An end that no pass can
-//! know is counted nowhere.
+//! Nothing is counted twice or wrongly, also after passes have stopped. Only the ends of our rotations count.
 
 use std::{collections::BTreeMap, iter::repeat};
 
-use chrono::TimeDelta;
 use noderotation_core::{
     api::{karpenter::NodeClaim, keys},
     stored::{
         anchors::Anchor,
-        marks::Marks,
         totals::{Outcomes, Totals},
     },
 };
 
 use super::{
     Ruling,
-    history::{History, Pass, StartKind},
-    snapshot::{Origin, Pool, command_begun},
+    history::{History, StartKind},
+    snapshot::Pool,
 };
-
-/// Two passes that are no further apart have seen enough of the time between them.
-const GLANCE: TimeDelta = TimeDelta::minutes(10);
-/// A command that ends sooner has met a failed launch. Karpenter tries again at once.
-const LAUNCH: TimeDelta = TimeDelta::minutes(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
@@ -116,15 +108,11 @@ fn increments<'a>(history: &'a History, name: &'a str) -> impl Iterator<Item = (
 /// The NodeClaims that were in flight before the history began. Each may have one outcome.
 fn inherited(history: &History, name: &str) -> Vec<String> {
     let Some(pool) = history.moments[0].cluster.pool(name) else { return Vec::new() };
-    let mut claims = recorded(pool);
-    claims.extend(pool.flights().into_iter().map(str::to_owned).chain(pool.anchors().into_iter().map(|anchor| anchor.claim)));
+    let mut claims = pool.slow_drains();
+    claims.extend(pool.anchors().into_iter().map(|anchor| anchor.claim));
     claims.sort();
     claims.dedup();
     claims
-}
-
-pub fn recorded(pool: &Pool) -> Vec<String> {
-    Marks::of(&pool.object.metadata).unwrap_or_default().claims.into_inner().into_keys().collect()
 }
 
 fn gone(life: &Life<'_>) -> usize {
@@ -140,18 +128,16 @@ fn end<'a>(history: &History, life: &Life<'a>, anchors: &[(usize, Anchor)]) -> O
         // Its whole drain may lie between two moments.
         let next = history.moments.get(gone).and_then(|moment| moment.cluster.pool(last.pool.name()));
         let is_anchored = [Some(last.pool), next].into_iter().flatten().any(|pool| pool.is_anchored(claim));
-        let was_at_stake = last.claim.is("Drifted") || is_anchored;
         let may_be = vec![Outcome::Success, Outcome::Expired];
-        return was_at_stake.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
+        return is_anchored.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
     };
-    let mut may_be = by_placeholder(history, deleted, anchors);
-    may_be.extend(by_karpenter(history, life, deleted));
+    let may_be = possible_outcomes(history, deleted, anchors);
     let must_be_counted = may_be.contains(&Outcome::Success) && is_ours_throughout(history, life, deleted);
     Some(End { claim, since: deleted.moment, gone, may_be, must_be_counted })
 }
 
 /// The anchor tells the end, however late a pass comes.
-fn by_placeholder(history: &History, deleted: &Seen<'_>, anchors: &[(usize, Anchor)]) -> Vec<Outcome> {
+fn possible_outcomes(history: &History, deleted: &Seen<'_>, anchors: &[(usize, Anchor)]) -> Vec<Outcome> {
     let claim = deleted.claim.metadata.name.as_str();
     let later = anchors.iter().filter(|(moment, _)| *moment >= deleted.moment).map(|(_, anchor)| anchor);
     let anchored = Vec::from_iter(later.filter(|anchor| anchor.claim == claim));
@@ -160,55 +146,16 @@ fn by_placeholder(history: &History, deleted: &Seen<'_>, anchors: &[(usize, Anch
     was_to_drain.then_some(Outcome::Success).into_iter().chain(is_overtaken.then_some(Outcome::Expired)).collect()
 }
 
-fn by_karpenter(history: &History, life: &Life<'_>, deleted: &Seen<'_>) -> Option<Outcome> {
-    let claim = deleted.claim;
-    let is_expired = claim.deadline().is_some_and(|deadline| claim.metadata.deletion_timestamp >= Some(deadline));
-    let outcome = if is_expired {
-        let is_in_flight = claim.is_marked() || recorded(deleted.pool).contains(&claim.metadata.name);
-        is_in_flight.then_some(Outcome::Expired)?
-    } else {
-        command_begun(claim).map(|_| Outcome::Success)?
-    };
-    (witnesses(history, life, deleted).next().is_some() || is_closely_watched(history, life, deleted)).then_some(outcome)
-}
-
-/// Returns the passes that saw the drain, or Karpenter's Event about it.
-fn witnesses<'a>(history: &'a History, life: &Life<'_>, deleted: &'a Seen<'a>) -> impl Iterator<Item = &'a Pass> {
-    let meta = &deleted.claim.metadata;
-    let gone = gone(life);
-    let after = history.passes.iter().filter(move |pass| pass.read >= deleted.moment);
-    let shows_it = |pool: &Pool| pool.claim(&meta.name).is_some() || pool.explained.contains(&meta.uid);
-    let until_first_after = after.scan(false, move |is_past, pass| (!std::mem::replace(is_past, pass.read >= gone)).then_some(pass));
-    until_first_after.filter(move |pass| history.read_by(pass).pool(deleted.pool.name()).is_some_and(shows_it))
-}
-
-/// Whether a pass came so soon after the deletion that nothing else can have happened.
-fn is_closely_watched(history: &History, life: &Life<'_>, deleted: &Seen<'_>) -> bool {
-    let gone = gone(life);
-    let next = history.passes.iter().find(|pass| pass.read >= gone);
-    next.is_some_and(|pass| history.read_by(pass).now - history.moments[deleted.moment].cluster.now <= GLANCE)
-}
-
 /// Whether the replacement was ours, passes kept their policy and their notes, and a whole one came after it.
 fn is_ours_throughout(history: &History, life: &Life<'_>, deleted: &Seen<'_>) -> bool {
     let name = &deleted.claim.metadata.name;
     let gone = gone(life);
     let Some(judged) = history.passes.iter().find(|pass| pass.is_whole && pass.read >= gone).map(|pass| pass.read) else { return false };
-    let is_at_stake = |seen: &&Seen<'_>| seen.claim.is("Drifted") || seen.pool.flights().contains(name.as_str());
+    let is_at_stake = |seen: &&Seen<'_>| seen.pool.flights().contains(name.as_str());
     let start = life.iter().find(is_at_stake).map_or(deleted.moment, |seen| seen.moment);
     let is_wiped = history.wipes.iter().any(|wipe| (start.saturating_sub(1)..judged).contains(wipe));
     let is_governed = history.of_pool(deleted.pool.name()).take(judged + 1).skip(start).all(|(_, pool)| pool.settings().is_some());
-    let was_read_by_a_whole_pass = || history.passes.iter().any(|pass| pass.is_whole && (start..gone).contains(&pass.read));
-    // A pass that is killed may not get to store what it saw.
-    let has_proof = witnesses(history, life, deleted).any(|pass| pass.is_whole);
-    let is_told = deleted.pool.explained.contains(&deleted.claim.metadata.uid) && has_proof;
-    let is_ours = match deleted.pool.commands.get(name) {
-        None => history.moments[deleted.moment].writer.is_some(),
-        // A rival pass without the Lease may take the name out of the record before the mark is written.
-        Some(Origin::Mark) => is_told && (recorded(deleted.pool).contains(name) || was_read_by_a_whole_pass()),
-        Some(Origin::Drift) => is_told && was_read_by_a_whole_pass(),
-    };
-    is_ours && is_governed && !is_wiped
+    history.moments[deleted.moment].writer.is_some() && is_governed && !is_wiped
 }
 
 /// The attempts on one NodeClaim that led to no drain.
@@ -216,15 +163,7 @@ fn failed_attempts(history: &History, life: &Life<'_>) -> usize {
     let Some(last) = life.last() else { return 0 };
     let name = &last.claim.metadata.name;
     let starts = history.passes.iter().flat_map(|pass| &pass.starts).filter(|start| start.name == *name);
-    let count = |kind| starts.clone().filter(|start| start.kind == kind).count();
     let deleted = life.iter().find(|seen| seen.claim.metadata.is_deleting());
-    let by_placeholder = deleted.is_some_and(|seen| history.moments[seen.moment].writer.is_some());
-    let by_karpenter = deleted.is_some_and(|seen| seen.pool.explained.contains(&seen.claim.metadata.uid));
-
-    let mut commands: Vec<_> = life.iter().filter_map(|seen| command_begun(seen.claim)).collect();
-    commands.dedup();
-    let is_retried_at_once = matches!(commands[..], [.., failed, next] if next - failed < LAUNCH);
-    let given_up = commands.len().saturating_sub(usize::from(by_karpenter) + usize::from(by_karpenter && is_retried_at_once));
-    let marks_in_vain = count(StartKind::Mark).saturating_sub(usize::from(by_karpenter));
-    count(StartKind::Anchor).saturating_sub(usize::from(by_placeholder)) + given_up.max(marks_in_vain)
+    let is_our_drain = deleted.is_some_and(|seen| history.moments[seen.moment].writer.is_some());
+    starts.filter(|start| start.kind == StartKind::Anchor).count().saturating_sub(usize::from(is_our_drain))
 }

@@ -15,15 +15,10 @@ use noderotation_core::{
 use super::{
     Ruling,
     history::{History, StartKind},
-    snapshot::{Origin, Pool, Replica, Service, Snapshot},
+    snapshot::{Pool, Replica, Service, Snapshot},
 };
 
 pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {
-    passes_start_nothing(history)?;
-    karpenter_begins_nothing(history)
-}
-
-fn passes_start_nothing(history: &History) -> Ruling {
     for pass in &history.passes {
         let read = history.read_by(pass);
         for start in &pass.starts {
@@ -34,7 +29,6 @@ fn passes_start_nothing(history: &History) -> Ruling {
                 StartKind::Anchor | StartKind::AfterJobs => {
                     gate().or(failure_pause(pool, &start.name, pass.decided)).or(cooldown(pool, pass.decided))
                 }
-                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, &start.name, pass.decided)),
                 StartKind::Taint => gate(),
                 // A rotation in flight goes on.
                 StartKind::Surge(_) => None,
@@ -52,22 +46,6 @@ fn is_requested_repair(read: &Snapshot, pool: &Pool, claim: &str) -> bool {
     let requested = pool.claim(claim).filter(|claim| claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some());
     let mut unready = read.services.iter().flat_map(|service| late_pods(pool, service, read.now));
     requested.is_some_and(|claim| unready.any(|pod| pod.node() == claim.node()))
-}
-
-/// Passes have one cadence to take marks back, and to close the budget.
-fn karpenter_begins_nothing(history: &History) -> Ruling {
-    for (command, read) in history.watched_commands() {
-        let Some(pool) = read.pool(command.pool.name()) else { continue };
-        if command.template == Origin::Drift && (history.is_forged || !pool.holds_drift()) {
-            continue;
-        }
-        let now = command.cluster.now;
-        let at = later(now, -history.cadence).max(read.now);
-        if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, command.claim, at)) {
-            return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.template));
-        }
-    }
-    Ok(())
 }
 
 /// A gate that stops every kind of start, by its name in the runbook.

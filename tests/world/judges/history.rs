@@ -19,14 +19,12 @@ use noderotation_core::{
     schedule::window::Schedule,
 };
 
-use super::snapshot::{Origin, Pool, Snapshot, awaits_jobs, claim_of, command_begun, is_tainted};
+use super::snapshot::{Pool, Snapshot, awaits_jobs, claim_of, is_tainted};
 
 pub struct History {
     pub cadence: TimeDelta,
     pub max_in_flight: Option<usize>,
     pub has_rollouts: bool,
-    /// Whether a pass knows when the last one ran.
-    pub knows_last_pass: bool,
     /// Whether somebody falsifies the objects. Then passes can't know their own rotations, and can't count.
     pub is_forged: bool,
     pub moments: Vec<Moment>,
@@ -121,12 +119,9 @@ pub enum StartKind {
     Anchor,
     /// The attempt of a node that has waited for its Jobs, and so has an anchor.
     AfterJobs,
-    Mark,
     Taint,
     /// A placeholder for the anchored NodeClaim, with its requests.
     Surge(Size),
-    /// A placeholder for a marked one.
-    Prelaunch(Size),
 }
 
 impl StartKind {
@@ -136,23 +131,12 @@ impl StartKind {
     }
 }
 
-/// A command that Karpenter has begun for us.
-pub struct Command<'a> {
-    pub claim: &'a str,
-    pub template: Origin,
-    /// The first moment that shows it, with the cluster and the pool at that moment.
-    pub moment: usize,
-    pub cluster: &'a Snapshot,
-    pub pool: &'a Pool,
-}
-
 impl History {
     pub fn new(config: &Config, cluster: Snapshot) -> Self {
         let mut history = Self {
             cadence: config.cadence,
             max_in_flight: config.max_in_flight,
             has_rollouts: config.rollouts,
-            knows_last_pass: config.history.is_some(),
             is_forged: false,
             moments: Vec::new(),
             passes: Vec::new(),
@@ -167,11 +151,7 @@ impl History {
     }
 
     /// Others have changed the cluster.
-    pub fn watch(&mut self, mut cluster: Snapshot) {
-        for pool in &mut cluster.pools {
-            let before = self.moments.last().and_then(|last| last.cluster.pool(pool.name()));
-            pool.commands = commands(before, pool).collect();
-        }
+    pub fn watch(&mut self, cluster: Snapshot) {
         self.moments.push(Moment { cluster, writer: None, watcher: self.watcher });
     }
 
@@ -213,14 +193,14 @@ impl History {
         self.moments.last_mut().unwrap().watcher = self.watcher;
     }
 
-    /// A pass has met a fault, or passes stop. Until the next whole pass, nobody restrains Karpenter.
+    /// A pass has met a fault, or passes stop.
     pub fn lapse(&mut self) {
         self.last_lapse = Some(self.last());
         self.watcher = None;
         self.moments.last_mut().unwrap().watcher = None;
     }
 
-    /// A NodePool is about to lose our annotations and budgets.
+    /// A NodePool is about to lose our annotations.
     pub fn wipe(&mut self) {
         self.wipes.push(self.last());
         self.lapse();
@@ -249,30 +229,6 @@ impl History {
         self.moments.iter().enumerate().filter_map(move |(index, moment)| Some((index, moment.cluster.pool(name)?)))
     }
 
-    /// Returns the commands that began while passes were running, each with the cluster as the last pass found it.
-    pub fn watched_commands(&self) -> Vec<(Command<'_>, &Snapshot)> {
-        let read_before = |moment: usize| Some(&self.moments[self.moments[moment].watcher?].cluster);
-        self.commands().into_iter().filter_map(|command| read_before(command.moment).map(|read| (command, read))).collect()
-    }
-
-    pub fn unwatched_commands(&self) -> Vec<Command<'_>> {
-        self.commands().into_iter().filter(|command| self.moments[command.moment].watcher.is_none()).collect()
-    }
-
-    fn commands(&self) -> Vec<Command<'_>> {
-        let mut found = Vec::new();
-        for (moment, pair) in (1..).zip(self.moments.windows(2)) {
-            let cluster = &pair[1].cluster;
-            for pool in &cluster.pools {
-                let begun = |pool: &Pool, claim| command_begun(pool.claim(claim)?);
-                let before = pair[0].cluster.pool(pool.name());
-                let new = pool.commands.iter().filter(|(claim, _)| before.and_then(|before| begun(before, claim)) != begun(pool, claim));
-                found.extend(new.map(|(claim, template)| Command { claim, template: *template, moment, cluster, pool }));
-            }
-        }
-        found
-    }
-
     /// Whether no later window opens in time for a whole rotation of this NodeClaim.
     pub fn is_last_chance(&self, pool: &Pool, claim: &NodeClaim, at: Time) -> bool {
         let Some(settings) = pool.settings() else { return false };
@@ -294,20 +250,6 @@ impl History {
     }
 }
 
-/// A command keeps the origin that it had at its beginning.
-fn commands<'a>(before: Option<&'a Pool>, pool: &'a Pool) -> impl Iterator<Item = (String, Origin)> {
-    pool.claims().filter_map(move |claim| {
-        let name = &claim.metadata.name;
-        let begun = command_begun(claim)?;
-        let template = match before.filter(|before| before.claim(name).and_then(command_begun) == Some(begun)) {
-            Some(before) => *before.commands.get(name)?,
-            None if claim.is_marked() => Origin::Mark,
-            None => pool.holds_drift().then_some(Origin::Drift)?,
-        };
-        Some((name.clone(), template))
-    })
-}
-
 fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
     let mut found = Vec::new();
     let mut note = |name: &str, kind| found.push(Start { pool: after.name().into(), name: name.into(), kind });
@@ -319,21 +261,13 @@ fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
             note(&claim.metadata.name, StartKind::AfterJobs);
         }
     }
-    for claim in after.claims().filter(|claim| claim.is_marked()) {
-        if before.claim(&claim.metadata.name).is_some_and(|claim| !claim.is_marked()) {
-            note(&claim.metadata.name, StartKind::Mark);
-        }
-    }
     for (name, _) in after.nodes.iter().filter(|(_, node)| is_tainted(node)) {
         if before.nodes.get(name).is_some_and(|node| !is_tainted(node)) {
             note(name, StartKind::Taint);
         }
     }
     for pod in after.placeholders.iter().filter(|pod| before.placeholders.iter().all(|old| old.metadata.name != pod.metadata.name)) {
-        let is_marked = after.claim(claim_of(pod)).is_some_and(|claim| claim.is_marked());
-        let is_prelaunch = is_marked && !after.is_anchored(claim_of(pod));
-        let kind = if is_prelaunch { StartKind::Prelaunch } else { StartKind::Surge };
-        note(claim_of(pod), kind(Size::requested_by(pod)));
+        note(claim_of(pod), StartKind::Surge(Size::requested_by(pod)));
     }
     found
 }

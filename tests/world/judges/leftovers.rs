@@ -1,15 +1,11 @@
 //! When the policy goes, nothing of ours is left, also after the NodePool was replaced. Counters and times may stay.
 
-use noderotation_core::{
-    api::{budget, karpenter::DRIFTED, keys},
-    stored::marks,
-};
-use serde_json::json;
+use noderotation_core::api::keys;
 
 use super::{
     Ruling,
     history::History,
-    snapshot::{Pool, is_leaving, is_tainted},
+    snapshot::{Pool, is_tainted},
 };
 
 /// So many whole passes may have something to clean up.
@@ -26,9 +22,7 @@ pub fn nothing_is_left_without_a_policy(history: &History) -> Ruling {
         in_a_row = if is_ungoverned && pass.is_whole { in_a_row + 1 } else { 0 };
         let is_done = in_a_row > PASSES || (in_a_row > 0 && !pass.has_written);
         let left: Vec<String> = read.pools.iter().filter(|_| is_done).flat_map(leftovers).collect();
-        // Karpenter may have finished a command since the last pass.
-        let is_only_a_record = pass.has_written && left.iter().all(|left| left.ends_with(keys::MARKS));
-        if !left.is_empty() && !is_only_a_record {
+        if !left.is_empty() {
             return Err(format!("{}: {}", read.now, left.join(", ")));
         }
     }
@@ -44,19 +38,8 @@ fn leftovers(pool: &Pool) -> Vec<String> {
             left.push(format!("our taint or notes on Node {name}"));
         }
     }
-    for claim in pool.claims().filter(|claim| !claim.metadata.is_deleting()) {
-        if claim.is_marked() || claim.metadata.annotation(keys::HASH) == Some(marks::HASH) {
-            left.push(format!("the mark on {}", claim.metadata.name));
-        }
-    }
     left.extend(pool.placeholders.iter().map(|pod| format!("Pod {}", pod.metadata.name)));
-    // No generator gives the operator a budget with a schedule.
-    if budget::all(&pool.object).iter().any(|entry| entry["reasons"] == json!([DRIFTED]) && entry["schedule"].is_string()) {
-        left.push(format!("our budgets in {}", pool.name()));
-    }
-    let awaits_an_end = pool.claims().any(is_leaving);
-    let notes =
-        [keys::ACTIVE_ROTATION, keys::FURTHER_ROTATIONS, keys::DRIFT_BUDGETS].into_iter().chain((!awaits_an_end).then_some(keys::MARKS));
+    let notes = [keys::ACTIVE_ROTATION, keys::FURTHER_ROTATIONS, keys::MARKS].into_iter();
     left.extend(notes.filter(|key| pool.note(key).is_some()).map(|key| format!("on {}, {key}", pool.name())));
     left
 }

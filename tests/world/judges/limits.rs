@@ -1,87 +1,63 @@
-//! We ask for no more nodes than `spec.limits` holds. Karpenter doesn't see to that: it leaves out each node that it
-//! has begun to replace.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! We ask for no more nodes than `spec.limits` holds. Karpenter doesn't see to that: it leaves out each node that is
+//! being drained.
 
 use noderotation::world::size::Size;
-use noderotation_core::{
-    api::{karpenter::NodeClaim, time::Time},
-    headroom::shares_pods,
-};
+use noderotation_core::{api::karpenter::NodeClaim, pods::node_of};
 
 use super::{
     Ruling,
-    history::{History, Start, StartKind},
-    in_flight::is_past_its_bound,
-    snapshot::{Origin, Pool, is_leaving, is_waiting_mark},
+    history::{History, Pass, Start, StartKind},
+    snapshot::{Pool, Snapshot, is_leaving},
 };
 
 pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ruling {
     if history.is_forged {
         return Ok(());
     }
-    let mut prelaunched = BTreeSet::new();
-    for pass in history.passes.iter().filter(|pass| !pass.starts.is_empty()) {
+    // In a moving cluster, a node can have left between the lists of NodeClaims and NodePools.
+    for pass in history.passes.iter().filter(|pass| pass.decided <= history.read_by(pass).now) {
         let read = history.read_by(pass);
-        for pool in &read.pools {
-            let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
-            let (mut asked, host) = (new_nodes(pool, &starts), read.destination(pool));
-            // A placeholder takes the empty node of an earlier attempt, and asks for no other.
-            if host.claims().any(|claim| claim.is_for_placeholder() && !is_leaving(claim) && read.pods_on(claim).next().is_none()) {
-                asked.retain(|name, _| !starts.iter().any(|start| start.kind == StartKind::Anchor && start.name == *name));
-            }
-            // A node can have left between the lists of NodeClaims and NodePools.
-            if asked.is_empty() || pass.decided > read.now || is_lone_mark(pool, &starts, read.now) {
-                continue;
-            }
-            let waiting = pool.claims().filter(|claim| is_waiting_mark(claim) && !prelaunched.contains(&claim.metadata.name));
-            for claim in waiting {
-                asked.entry(&claim.metadata.name).or_insert(capacity(claim));
-            }
-            let nodes_of = |host: &Pool| {
-                let present = host.claims().filter(|claim| is_charged(host, claim)).map(capacity);
-                Vec::from_iter(present.chain(asked.values().copied()))
-            };
-            let mut siblings = read.pools.iter().filter(|other| shares_pods(&pool.object, &other.object));
-            let nodes = nodes_of(host);
-            if !fit_limits(host, &nodes) && !siblings.any(|sibling| fit_limits(sibling, &nodes_of(sibling))) {
-                let limits = &host.object.spec.limits;
-                return Err(format!("{}: nodes for {:?} make {}, and the limits are {limits:?}", read.now, asked.keys(), nodes.len()));
+        for (start, request) in first_placeholders(pass) {
+            let Some((pool, claim)) = read.pool(&start.pool).and_then(|pool| Some((pool, pool.claim(&start.name)?))) else { continue };
+            let mut hosts = read.siblings_for(pool, claim).chain([read.destination(pool)]);
+            if !hosts.any(|host| has_empty_node(read, host) || has_room(host, request)) {
+                let limits = &read.destination(pool).object.spec.limits;
+                return Err(format!("{}: a node for {} exceeds the limits {limits:?}", read.now, start.name));
             }
         }
-        let prelaunches = pass.starts.iter().filter(|start| matches!(start.kind, StartKind::Prelaunch(_)));
-        prelaunched.extend(prelaunches.map(|start| &start.name));
     }
     Ok(())
 }
 
-/// The least size of each node that these starts ask for, by its old NodeClaim. A rotation's later placeholders take
-/// the place of its first.
-fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
-    let size = |start: &Start| match start.kind {
-        StartKind::Mark => pool.claim(&start.name).map(capacity),
-        StartKind::Prelaunch(request) => Some(request),
-        StartKind::Surge(request) => {
-            starts.iter().any(|other| other.kind == StartKind::Anchor && other.name == start.name).then_some(request)
-        }
-        StartKind::Anchor | StartKind::AfterJobs | StartKind::Taint => None,
-    };
-    starts.iter().filter_map(|start| Some((start.name.as_str(), size(start)?))).collect()
+/// Returns the placeholders that begin a rotation, with their requests. A rotation's later ones take the place of its first.
+fn first_placeholders(pass: &Pass) -> impl Iterator<Item = (&Start, Size)> {
+    let is_anchored = |name: &String| pass.starts.iter().any(|other| other.kind == StartKind::Anchor && other.name == *name);
+    pass.starts.iter().filter_map(move |start| match start.kind {
+        StartKind::Surge(request) if is_anchored(&start.name) => Some((start, request)),
+        _ => None,
+    })
 }
 
-/// One mark at a time leaves the limits to Karpenter, as drift does. The Pods may need no new node at all. A stuck
-/// drain by placeholder may never end, so the mark doesn't wait for it.
-fn is_lone_mark(pool: &Pool, starts: &[&Start], now: Time) -> bool {
-    let kinds: Vec<StartKind> = starts.iter().map(|start| start.kind).filter(|kind| *kind != StartKind::Taint).collect();
-    let are_anchored_stuck = pool.in_slots().all(|claim| is_past_its_bound(pool, claim, now));
-    kinds == [StartKind::Mark] && pool.flights_by_karpenter().is_empty() && are_anchored_stuck
+/// Whether an earlier attempt has left an empty node. A placeholder takes that, and asks for no other.
+fn has_empty_node(cluster: &Snapshot, pool: &Pool) -> bool {
+    // A pending placeholder waits for a node that is still launching.
+    let is_reserved = |claim: &NodeClaim| {
+        let mut placeholders = cluster.with_siblings(pool).flat_map(|pool| &pool.placeholders);
+        placeholders.any(|pod| node_of(pod).map_or(!claim.is("Initialized"), |node| claim.node() == Some(node)))
+    };
+    let mut staying = pool.claims().filter(|claim| claim.is_for_placeholder() && !is_leaving(claim));
+    staying.any(|claim| cluster.pods_on(claim).next().is_none() && !is_reserved(claim))
+}
+
+fn has_room(pool: &Pool, request: Size) -> bool {
+    let present = pool.claims().filter(|claim| is_charged(pool, claim)).map(capacity);
+    fit_limits(pool, &Vec::from_iter(present.chain([request])))
 }
 
 /// Nodes that others remove have made room. Those of our own rotations stay until their drain is over.
 fn is_charged(pool: &Pool, claim: &NodeClaim) -> bool {
     let name = &claim.metadata.name;
-    let is_ours = pool.is_anchored(name) || pool.commands.get(name) == Some(&Origin::Mark);
-    !is_leaving(claim) || (is_ours && !pool.terminating.contains(name))
+    !is_leaving(claim) || (pool.is_anchored(name) && !pool.terminating.contains(name))
 }
 
 pub fn capacity(claim: &NodeClaim) -> Size {

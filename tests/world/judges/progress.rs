@@ -11,12 +11,11 @@ use noderotation_core::{
         time::{Time, later},
     },
     pods::template::refusal,
-    policy::{AgeThreshold, ReplacementMethod, Settings},
+    policy::{AgeThreshold, Settings},
 };
 
 use super::{
     Ruling,
-    counts::recorded,
     gates::closed_gate,
     history::{History, Moment},
     limits::{capacity, fit_limits},
@@ -52,7 +51,8 @@ fn pool_goes_on(history: &History, name: &str) -> Ruling {
     for pair in history.moments.windows(2) {
         let [moment, next] = pair else { continue };
         let Some(pool) = moment.cluster.pool(name) else { continue };
-        if known.is_safeguarded(history, moment, pool) || moment.watcher.is_none() || moment.cluster.destination(pool).is_hindered {
+        let is_hindered = moment.cluster.destination(pool).is_hindered || moment.cluster.siblings(pool).any(|sibling| sibling.is_hindered);
+        if known.is_safeguarded(history, moment, pool) || moment.watcher.is_none() || is_hindered {
             wait = Wait { length: TimeDelta::zero(), excused_until: next.cluster.now };
             continue;
         }
@@ -84,8 +84,8 @@ impl Known {
         let cluster = &moment.cluster;
         let runs_here = |service: &Service| service.pods.iter().any(|pod| pod.node().is_some_and(|node| pool.nodes.contains_key(node)));
         self.workloads.extend((0..cluster.services.len()).filter(|index| runs_here(&cluster.services[*index])));
-        let has_trouble =
-            !pool.failing_daemon_sets.is_empty() || self.workloads.iter().any(|index| is_ill(cluster, &cluster.services[*index]));
+        let has_failing_daemon_set = cluster.with_siblings(pool).any(|pool| !pool.failing_daemon_sets.is_empty());
+        let has_trouble = has_failing_daemon_set || self.workloads.iter().any(|index| is_ill(cluster, &cluster.services[*index]));
         self.has_had_trouble |= has_trouble;
         let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
         let is_halted = self.has_had_trouble && last_pass.is_some_and(|pass| pass.gauges_of(pool.name()).is_halted);
@@ -97,7 +97,7 @@ fn is_ill(cluster: &Snapshot, service: &Service) -> bool {
     let is_late =
         |pod: &Replica| !pod.is_serving && pod.object.metadata.creation_timestamp.is_some_and(|created| cluster.now - created > START);
     let deleted = || cluster.pools.iter().flat_map(Pool::claims).filter(|claim| claim.metadata.is_deleting());
-    let by_others = || deleted().filter(|claim| !drains_by_placeholder(claim) && command_begun(claim).is_none());
+    let by_others = || deleted().filter(|claim| !is_our_drain(claim) && command_begun(claim).is_none());
     let is_doomed = |pod: &Replica| pod.is_serving && by_others().any(|claim| claim.node() == pod.node());
     let is_missing = |pod: &Replica| pod.is_on_bad_image || (pod.is_starting && is_late(pod)) || is_doomed(pod);
     service.pods.len() < service.wanted || service.pods.iter().any(is_missing)
@@ -106,18 +106,20 @@ fn is_ill(cluster: &Snapshot, service: &Service) -> bool {
 impl Wait {
     fn go_on(&mut self, history: &History, cluster: &Snapshot, pool: &Pool, at: Time, step: TimeDelta) -> Ruling {
         let Some(settings) = pool.settings().filter(|_| closed_gate(history, pool, at).is_none()) else { return Ok(()) };
-        if lacks_headroom(cluster.destination(pool)) {
+        let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
+        let is_full = lacks_headroom(cluster.destination(pool));
+        let has_room = |claim: &NodeClaim| !is_full || cluster.siblings_for(pool, claim).any(|sibling| !lacks_headroom(sibling));
+        if is_full && !staying().any(has_room) {
             self.excused_until = at;
             return Ok(());
         }
         if have_two_rollouts_failed(history, pool, settings, at) {
             return Ok(());
         }
-        if drains_take_all_places(cluster, pool, settings, at) || others_take_all_places(history, cluster, pool) {
+        if drains_take_all_places(cluster, pool, at) || others_take_all_places(history, cluster, pool) {
             return Ok(());
         }
-        let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
-        let may_go = |claim: &&NodeClaim| is_sound(cluster, pool, claim) && !self.may_back_off(claim, settings);
+        let may_go = |claim: &&NodeClaim| has_room(claim) && is_sound(cluster, pool, claim) && !self.may_back_off(claim, settings);
         let Some(waiting) = staying().filter(may_go).find(|claim| is_due(history, pool, settings, claim, at)) else {
             self.length = TimeDelta::zero();
             return Ok(());
@@ -128,7 +130,7 @@ impl Wait {
         self.length += step;
         let unsound = i32::try_from(staying().filter(|claim| !is_sound(cluster, pool, claim)).count()).unwrap();
         let one_attempt = settings.ready_timeout + settings.failure_pause;
-        let is_beside_a_drain = settings.by == ReplacementMethod::Placeholder && pool.anchored().any(drains_by_placeholder);
+        let is_beside_a_drain = pool.anchored().any(is_our_drain);
         if self.length > if is_beside_a_drain { BESIDE_A_DRAIN } else { PATIENCE } + one_attempt * unsound {
             let minutes = self.length.num_minutes();
             return Err(format!("{at}: {} is due, and no node was drained in {minutes} minutes of open gates", waiting.metadata.name));
@@ -146,8 +148,8 @@ fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
     let claims = next.cluster.pool(pool.name()).into_iter().flat_map(Pool::claims);
     let was_staying = |claim: &NodeClaim| pool.claim(&claim.metadata.name).is_some_and(|claim| !claim.metadata.is_deleting());
     let is_replaced = |claim: &NodeClaim| {
-        let is_by_placeholder = next.writer.is_some() && pool.is_anchored(&claim.metadata.name);
-        is_by_placeholder || command_begun(claim).is_some()
+        let is_ours = next.writer.is_some() && pool.is_anchored(&claim.metadata.name);
+        is_ours || command_begun(claim).is_some()
     };
     claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
 }
@@ -208,14 +210,8 @@ fn lacks_headroom(pool: &Pool) -> bool {
     !fit_limits(pool, &nodes)
 }
 
-/// Whether drains take each place of `atOnce` or each slot, or hold other nodes by Pods that they have not moved yet.
-fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, at: Time) -> bool {
-    let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
-    // A marked node that expires keeps its place, too.
-    let (mut flights, recorded) = (pool.flights_by_karpenter(), recorded(pool));
-    flights.extend(recorded.iter().map(String::as_str).filter(|name| !pool.claim(name).is_some_and(drains_by_placeholder)));
-    let draining = flights.into_iter().filter(is_draining).count();
-    let is_full = settings.by == ReplacementMethod::Karpenter && draining >= settings.at_once.count_in(pool.size());
+/// Whether drains take each slot, or hold other nodes by Pods that they have not moved yet.
+fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, at: Time) -> bool {
     let in_slots = Vec::from_iter(pool.claims().filter(|claim| claim.metadata.is_deleting() && has_slot(pool, claim)));
     let is_orphaned = |claim: &NodeClaim| !pool.is_anchored(&claim.metadata.name);
     let has_unmoved_pods = |claim: &NodeClaim| {
@@ -223,14 +219,13 @@ fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, 
             |service: &Service| service.serving().count() < service.wanted || service.serving().any(|pod| pod.node() == claim.node());
         cluster.services.iter().any(|service| service.pods.iter().any(|pod| pod.node() == claim.node()) && is_unmoved(service))
     };
-    let holds_others = |claim: &&NodeClaim| settings.by == ReplacementMethod::Karpenter || is_orphaned(claim) || has_unmoved_pods(claim);
-    let has_no_free_slot = settings.by == ReplacementMethod::Placeholder && in_slots.len() >= pool.max_surge();
-    is_full || has_no_free_slot || in_slots.into_iter().filter(holds_others).any(|claim| drains_within_bound(claim, at))
+    let holds_others = |claim: &&NodeClaim| is_orphaned(claim) || has_unmoved_pods(claim);
+    in_slots.len() >= pool.max_surge() || in_slots.into_iter().filter(holds_others).any(|claim| drains_within_bound(claim, at))
 }
 
-/// Whether a drain by placeholder still has its slot.
+/// Whether a drain of ours still has its slot.
 fn has_slot(pool: &Pool, claim: &NodeClaim) -> bool {
-    pool.is_anchored(&claim.metadata.name) || (drains_by_placeholder(claim) && !recorded(pool).contains(&claim.metadata.name))
+    pool.is_anchored(&claim.metadata.name) || (is_our_drain(claim) && !pool.slow_drains().contains(&claim.metadata.name))
 }
 
 fn drains_within_bound(claim: &NodeClaim, at: Time) -> bool {
@@ -238,7 +233,7 @@ fn drains_within_bound(claim: &NodeClaim, at: Time) -> bool {
     claim.metadata.deletion_timestamp.is_some_and(|deleted| at - deleted <= bound)
 }
 
-fn drains_by_placeholder(claim: &NodeClaim) -> bool {
+fn is_our_drain(claim: &NodeClaim) -> bool {
     claim.metadata.is_deleting() && claim.metadata.annotation(keys::STATE) == Some("draining")
 }
 
@@ -246,7 +241,7 @@ fn drains_by_placeholder(claim: &NodeClaim) -> bool {
 fn others_take_all_places(history: &History, cluster: &Snapshot, pool: &Pool) -> bool {
     let is_own_attempt = |name: &str| pool.claim(name).is_some_and(|claim| !claim.metadata.is_deleting());
     // A drain that has given up its pool's turn keeps its place.
-    let drains = cluster.pools.iter().flat_map(Pool::claims).filter(|claim| drains_by_placeholder(claim));
+    let drains = cluster.pools.iter().flat_map(Pool::claims).filter(|claim| is_our_drain(claim));
     let mut flights = cluster.flights();
     flights.extend(drains.map(|claim| claim.metadata.name.as_str()));
     history.max_in_flight.is_some_and(|max| flights.into_iter().filter(|name| !is_own_attempt(name)).count() >= max)

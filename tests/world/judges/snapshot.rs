@@ -15,10 +15,16 @@ use noderotation_core::{
         shared::Shared,
         time::{Time, from_api},
     },
-    pods::{node_of, runs_to_completion, volume_claims, workload::Workload},
+    headroom::shares_pods,
+    pods::{
+        node_of, runs_to_completion,
+        template::{Rules, refusal},
+        volume_claims,
+        workload::Workload,
+    },
     policy::{Policy, Settings, resolve::governing},
-    stored::anchors::Anchor,
-    view::{TERMINATING, Volume},
+    stored::{anchors::Anchor, slow_drains::SlowDrains},
+    view::Volume,
 };
 
 /// The beginning of the names of the StatefulSets with local volumes.
@@ -79,20 +85,8 @@ pub struct Pool {
     pub failing_daemon_sets: BTreeSet<String>,
     /// NodeClaims whose drain is over. Karpenter no longer counts them.
     pub terminating: BTreeSet<String>,
-    /// The UIDs of NodeClaims whose replacement one of Karpenter's Events still tells.
-    pub explained: BTreeSet<String>,
     /// Whether no replacement can be expected, because launches or reads fail, or a Pod waits for its volume's zone.
     pub is_hindered: bool,
-    /// NodeClaims that Karpenter replaces for us. The history fills it, because a command outlives its mark.
-    pub commands: BTreeMap<String, Origin>,
-}
-
-/// The reason why a command of Karpenter's is ours.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
-    Mark,
-    /// `driftInWindows` let it begin.
-    Drift,
 }
 
 impl Snapshot {
@@ -124,6 +118,25 @@ impl Snapshot {
     /// Returns the pool in which this one's replacement nodes launch.
     pub fn destination<'a>(&'a self, pool: &'a Pool) -> &'a Pool {
         pool.object.successor().and_then(|name| self.pool(name)).unwrap_or(pool)
+    }
+
+    /// Returns the other pools in which they may launch, because those share its Pods by weight.
+    pub fn siblings<'a>(&'a self, pool: &'a Pool) -> impl Iterator<Item = &'a Pool> {
+        self.pools.iter().filter(|other| shares_pods(&pool.object, &other.object))
+    }
+
+    pub fn with_siblings<'a>(&'a self, pool: &'a Pool) -> impl Iterator<Item = &'a Pool> {
+        [pool].into_iter().chain(self.siblings(pool))
+    }
+
+    /// Returns the siblings whose new nodes would accept the Pods of this NodeClaim, and can have its required labels.
+    pub fn siblings_for<'a>(&'a self, pool: &'a Pool, claim: &'a NodeClaim) -> impl Iterator<Item = &'a Pool> {
+        self.siblings(pool).filter(move |sibling| {
+            let mut required = pool.settings().into_iter().flat_map(|settings| &settings.required);
+            let can_match =
+                |key: &String| claim.metadata.labels.get(key.as_str()).is_none_or(|value| Rules::of(&sibling.object, key).allow(value));
+            required.all(can_match) && self.pods_on(claim).all(|pod| refusal(&pod.object, &sibling.object, None).is_none())
+        })
     }
 
     pub fn flights(&self) -> BTreeSet<&str> {
@@ -197,9 +210,7 @@ impl Pool {
             pinned: names().filter(|claim| world.has_pinned_pod(claim)).cloned().collect(),
             failing_daemon_sets: names().filter(|claim| world.has_failing_daemon_sets(claim)).cloned().collect(),
             terminating: names().filter(|claim| world.is_terminating(claim)).cloned().collect(),
-            explained: world.claim_events(TERMINATING).into_iter().map(|(uid, _)| uid).collect(),
             is_hindered: world.may_launches_fail(index) || world.has_stranded_pod(index),
-            commands: BTreeMap::new(),
         }
     }
 
@@ -213,10 +224,6 @@ impl Pool {
 
     pub fn settings(&self) -> Option<&Settings> {
         self.policies.first().map(|policy| &policy.settings)
-    }
-
-    pub fn holds_drift(&self) -> bool {
-        self.settings().is_some_and(|settings| settings.drift_in_windows)
     }
 
     pub fn claim(&self, name: &str) -> Option<&NodeClaim> {
@@ -245,26 +252,22 @@ impl Pool {
         self.anchored().filter(|claim| !awaits_jobs(claim))
     }
 
-    /// The rotations by placeholder that the policy allows.
+    /// The rotations that the policy allows.
     pub fn max_surge(&self) -> usize {
         self.settings().map_or(1, |settings| settings.max_surge.count_in(self.size()).max(1))
     }
 
-    /// The NodeClaims that are marked, or that Karpenter replaces for us.
-    pub fn flights_by_karpenter(&self) -> BTreeSet<&str> {
-        let waiting = self.claims().filter(|claim| is_waiting_mark(claim)).map(|claim| &claim.metadata.name);
-        let begun = self.commands.keys().filter(|claim| !self.terminating.contains(*claim));
-        waiting.chain(begun).map(String::as_str).collect()
-    }
-
-    /// The NodeClaims that have a slot, by either way.
+    /// The names of the NodeClaims that have a slot.
     pub fn flights(&self) -> BTreeSet<&str> {
-        let mut flights = self.flights_by_karpenter();
-        flights.extend(self.in_slots().map(|claim| claim.metadata.name.as_str()));
-        flights
+        self.in_slots().map(|claim| claim.metadata.name.as_str()).collect()
     }
 
-    /// The nodes of which `atOnce` is a share.
+    /// The names of the NodeClaims whose drains have released their slots.
+    pub fn slow_drains(&self) -> Vec<String> {
+        SlowDrains::read(&self.object.metadata).claims.keys().cloned().collect()
+    }
+
+    /// The nodes of which `maxSurge` is a percentage.
     pub fn size(&self) -> usize {
         self.claims().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count()
     }
@@ -294,10 +297,6 @@ pub fn awaits_jobs(claim: &NodeClaim) -> bool {
 
 pub fn is_leaving(claim: &NodeClaim) -> bool {
     claim.metadata.is_deleting() || claim.is("DisruptionReason")
-}
-
-pub fn is_waiting_mark(claim: &NodeClaim) -> bool {
-    claim.is_marked() && !is_leaving(claim)
 }
 
 pub fn is_tainted(node: &Node) -> bool {

@@ -1,5 +1,5 @@
 //! No node is started again and again in one window, unless it has backed off or its Pods have changed in between. Each
-//! start cordons or marks it, and takes the turn of another node.
+//! start cordons it, and takes the turn of another node.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use noderotation_core::api::{keys, time::Time};
 use super::{
     Ruling,
     history::{History, StartKind},
+    snapshot::Pool,
 };
 
 /// A closed gate or a more urgent node may cancel a start, but not this often.
@@ -38,10 +39,10 @@ pub fn no_node_is_started_again_and_again(history: &History) -> Ruling {
     // A start that has met a fault is repeated.
     for pass in history.passes.iter().filter(|pass| pass.is_whole) {
         let read = history.read_by(pass);
-        for claim in read.pools.iter().flat_map(|pool| pool.anchored().chain(pool.claims().filter(|claim| claim.is_marked()))) {
+        for claim in read.pools.iter().flat_map(Pool::anchored) {
             by_claim.entry(&claim.metadata.name).and_modify(|series| series.last_in_flight = read.now);
         }
-        for start in pass.starts.iter().filter(|start| matches!(start.kind, StartKind::Anchor | StartKind::Mark)) {
+        for start in pass.starts.iter().filter(|start| start.kind == StartKind::Anchor) {
             let Some((pool, claim)) = read.pool(&start.pool).and_then(|pool| Some((pool, pool.claim(&start.name)?))) else { continue };
             let failed_at = claim.metadata.stamp(keys::FAILED_AT).time();
             let circumstances = Circumstances { failed_at, pods: read.pods_on(claim).map(|pod| pod.id).collect() };

@@ -5,7 +5,7 @@ use noderotation_core::api::time::{Time, later};
 
 use super::{
     Case,
-    drains::{By, Drain},
+    drains::Drain,
     warnings::{exception, is_in_same_window},
 };
 use crate::judges::{
@@ -28,11 +28,11 @@ struct Loss<'a> {
 }
 
 pub fn a_bad_ami_meets_one_node_at_a_time(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
-    let losses = Vec::from_iter(drains.iter().filter(|drain| drain.by != By::UnwatchedDrift).filter_map(|drain| loss(history, drain)));
+    let losses = Vec::from_iter(drains.iter().filter_map(|drain| loss(history, drain)));
     let case = |(index, Loss { drain, .. }): (usize, &Loss<'_>)| {
         let earlier = Vec::from_iter(losses[..index].iter().filter(|earlier| is_in_same_window(history, earlier.drain, drain)));
         let why = overlaps_canary(history, drains, &earlier, drain)?;
-        let words = format!("{}: {} drains ({:?}) onto a bad AMI, although {why}", drain.now(), drain.name(), drain.by);
+        let words = format!("{}: {} drains onto a bad AMI, although {why}", drain.now(), drain.name());
         Some(Case { words, exception: exception(history, drain) })
     };
     losses.iter().enumerate().filter_map(case).collect()

@@ -3,11 +3,7 @@
 use chrono::TimeDelta;
 use noderotation_core::{api::time::later, stored::anchors::Anchor};
 
-use super::{
-    Case, Exception,
-    drains::{By, Drain},
-    first,
-};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{
     gates::{is_frozen, is_window_open},
     history::History,
@@ -21,7 +17,7 @@ pub fn no_pass_drains_during_a_freeze_or_long_after_the_window(history: &History
         let pool = history.moments[drain.begun].cluster.pool(drain.pool.name());
         pool.and_then(|pool| Anchor::of(&pool.object.metadata, drain.name())).is_some_and(|anchor| anchor.is_fallback())
     };
-    drains.iter().filter(|drain| drain.by == By::Pass && !is_fallback(drain)).filter_map(|drain| case(history, drain)).collect()
+    drains.iter().filter(|drain| !is_fallback(drain)).filter_map(|drain| case(history, drain)).collect()
 }
 
 fn case(history: &History, drain: &Drain<'_>) -> Option<Case> {

@@ -1,4 +1,4 @@
-//! The drains of our making. Each is judged by the cluster as the last pass found it that could have stopped the drain.
+//! The drains of our making. Each is judged by the cluster as the pass found it that began the drain.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use noderotation_core::{
         karpenter::NodeClaim,
         keys,
         pod::Pod,
-        state::{Due, retry_count},
+        state::retry_count,
         time::{Time, later},
     },
     candidates::Rules,
@@ -16,24 +16,14 @@ use noderotation_core::{
 };
 
 use crate::judges::{
-    history::{History, StartKind},
-    snapshot::{Origin, Pool, Replica, Service, Snapshot, claim_of, command_begun},
+    history::History,
+    snapshot::{Pool, Replica, Service, Snapshot, claim_of},
 };
 
 /// The estimated launch and drain, and five late passes. The pause between two nodes is added.
 const TURN: TimeDelta = TimeDelta::minutes(20);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By {
-    Pass,
-    Mark,
-    Drift,
-    /// Drift while no whole pass ran, or drift that no pass has seen.
-    UnwatchedDrift,
-}
-
 pub struct Drain<'a> {
-    pub by: By,
     /// The moment that the deciding pass read.
     pub decided: usize,
     /// The moment at which the NodeClaim was deleted.
@@ -73,7 +63,7 @@ pub fn rollouts(history: &History) -> Vec<(Drain<'_>, usize)> {
                 let decided = history.passes[pass].read;
                 let cluster = &history.moments[decided].cluster;
                 let anchored = cluster.pools.iter().flat_map(|pool| pool.anchored().map(move |claim| (pool, claim)));
-                let mut drains = anchored.map(|(pool, claim)| Drain { by: By::Pass, decided, begun, cluster, pool, claim });
+                let mut drains = anchored.map(|(pool, claim)| Drain { decided, begun, cluster, pool, claim });
                 rollouts.extend(drains.find(|drain| drain.takes_ready_pod_of(&cluster.services[index])).map(|drain| (drain, index)));
             }
         }
@@ -100,33 +90,11 @@ pub fn failed_rollouts(history: &History, rollouts: &[(Drain<'_>, usize)], drain
 
 fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim) -> Option<Drain<'a>> {
     let name = &claim.metadata.name;
-    let moment = &history.moments[begun];
-    let (by, decided) = match moment.writer {
-        Some(pass) if pool.is_anchored(name) => (By::Pass, history.passes[pass].read),
-        _ if claim.deadline().is_some_and(|deadline| deadline <= moment.cluster.now) => return None,
-        _ => by_karpenter(history, begun, pool, claim)?,
-    };
+    let pass = history.moments[begun].writer.filter(|_| pool.is_anchored(name))?;
+    let decided = history.passes[pass].read;
     let cluster = &history.moments[decided].cluster;
     let pool = cluster.pool(pool.name()).filter(|pool| pool.settings().is_some())?;
-    Some(Drain { by, decided, begun, cluster, pool, claim: pool.claim(name)? })
-}
-
-/// A command of Karpenter's goes on once it has begun.
-fn by_karpenter(history: &History, deleted: usize, pool: &Pool, claim: &NodeClaim) -> Option<(By, usize)> {
-    let name = &claim.metadata.name;
-    let origin = pool.commands.get(name)?;
-    let claim_at = |moment: usize| history.moments[moment].cluster.pool(pool.name())?.claim(name);
-    let commanded = (0..=deleted).rev().take_while(|moment| claim_at(*moment).and_then(command_begun) == command_begun(claim)).last()?;
-    let watcher = history.moments[commanded].watcher;
-    Some(match (origin, watcher) {
-        (Origin::Mark, Some(read)) => (By::Mark, read),
-        (Origin::Mark, None) => {
-            let mut earlier = history.passes.iter().rev().filter(|pass| pass.read < commanded);
-            (By::Mark, earlier.find(|pass| pass.starts.iter().any(|start| start.kind == StartKind::Mark && start.name == *name))?.read)
-        }
-        (Origin::Drift, Some(read)) if claim_at(read).is_some_and(|claim| claim.drifted_at().is_some()) => (By::Drift, read),
-        (Origin::Drift, _) => (By::UnwatchedDrift, commanded.saturating_sub(1)),
-    })
+    Some(Drain { decided, begun, cluster, pool, claim: pool.claim(name)? })
 }
 
 impl Drain<'_> {
@@ -150,8 +118,18 @@ impl Drain<'_> {
         self.settings().settle_timeout.is_zero()
     }
 
+    /// Whether `pauseWhile` stops rotations.
+    pub fn is_in_incident(&self) -> bool {
+        self.cluster.is_incident && self.settings().pause_while.is_some()
+    }
+
     pub fn is_asked_for(&self) -> bool {
         self.claim.metadata.stamp(keys::ROTATE_REQUESTED).time().is_some_and(|asked| asked <= self.now())
+    }
+
+    /// Returns the NodeClaims of its NodePool and of the siblings.
+    pub fn claims(&self) -> impl Iterator<Item = &NodeClaim> {
+        self.cluster.with_siblings(self.pool).flat_map(Pool::claims)
     }
 
     /// Returns the Pods on its node.
@@ -164,9 +142,6 @@ impl Drain<'_> {
     }
 
     pub fn placeholder(&self) -> Option<&Pod> {
-        if self.by != By::Pass {
-            return None;
-        }
         self.pool.placeholders.iter().map(|pod| &**pod).find(|pod| claim_of(pod) == self.name())
     }
 
@@ -181,14 +156,9 @@ impl Drain<'_> {
     }
 
     pub fn is_due(&self, history: &History) -> bool {
-        self.due(history).is_some()
-    }
-
-    /// Returns why the node is due, if it is.
-    pub fn due(&self, history: &History) -> Option<Due> {
         let schedule = history.schedule(self.settings(), self.now());
         let rules = Rules::new(&self.pool.object, self.settings(), &schedule, history.cadence, self.now());
-        rules.upcoming(&[self.claim]).iter().find(|due| due.triggered_at <= self.now()).map(|due| due.due)
+        rules.upcoming(&[self.claim]).iter().any(|due| due.triggered_at <= self.now())
     }
 
     pub fn is_last_chance(&self, history: &History) -> bool {
@@ -196,7 +166,7 @@ impl Drain<'_> {
     }
 
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end
-    /// no later than that. It counts the slots of `maxSurge`, and is generous to marks.
+    /// no later than that. It counts the slots of `maxSurge`.
     pub fn is_out_of_time(&self, history: &History) -> bool {
         self.would_be_out_of_time_after(history, TimeDelta::zero())
     }

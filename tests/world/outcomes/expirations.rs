@@ -1,18 +1,9 @@
 //! Finds the expirations that passes choose, because a drain would have brought a loss forward. The soak counts them
 //! apart from the others. An alert must fire for each from the node's first window on. This judge reads the Pods and our metrics.
 
-use noderotation_core::{
-    api::{karpenter::NodeClaim, state::Due},
-    pods::volume_claims,
-};
+use noderotation_core::{api::karpenter::NodeClaim, pods::volume_claims};
 
-use super::{
-    Case, Exception, drains,
-    drains::{By, Drain},
-    first,
-    last_pods::is_harmed,
-    stranding::is_lost_by_drain,
-};
+use super::{Case, Exception, drains, drains::Drain, first, last_pods::is_harmed, stranding::is_lost_by_drain};
 use crate::judges::{
     gates::closed_gate,
     history::{Gauges, History, Pass},
@@ -33,10 +24,10 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
         if reason == Exception::ExpiresAfterFailedRollout {
             continue;
         }
-        // Jobs may still end in time, so they need no alert before the last window.
+        // Jobs may still end in time, so they need no alert before the last window. In an incident, passes look for no holds.
         let needs_alert = |drain: &Drain<'_>| {
             let is_time = reason != Exception::ExpiresWithJob || drain.is_last_chance(history);
-            reason_of(drain) == Some(reason) && is_time && is_checked_by_passes(history, drain)
+            reason_of(drain) == Some(reason) && is_time && !drain.is_in_incident()
         };
         for window in possible.chunk_by(|one, next| are_in_one_window(history, one, next)) {
             // Another NodePool's drain can have hurt the workload.
@@ -51,14 +42,6 @@ pub fn a_node_that_is_left_to_expire_raises_an_alert(history: &History, drains: 
         }
     }
     cases
-}
-
-/// Whether passes look for the node's holds. They don't while `pauseWhile` stops them, or while only Karpenter's drift would
-/// replace it, which has its own alert.
-fn is_checked_by_passes(history: &History, drain: &Drain<'_>) -> bool {
-    let is_paused = drain.cluster.is_incident && drain.settings().pause_while.is_some();
-    let is_left_to_drift = drain.settings().drift_in_windows && drain.due(history) == Some(Due::Drift);
-    !is_paused && !is_left_to_drift
 }
 
 fn are_in_one_window(history: &History, one: &Drain<'_>, next: &Drain<'_>) -> bool {
@@ -90,7 +73,7 @@ fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>
         let cluster = history.read_by(pass);
         let pool = cluster.pool(claim.pool()?).filter(|pool| closed_gate(history, pool, cluster.now).is_none())?;
         let claim = pool.claim(&claim.metadata.name).filter(|claim| !claim.metadata.is_deleting())?;
-        Some(Drain { by: By::Pass, decided: pass.read, begun: pass.read, cluster, pool, claim })
+        Some(Drain { decided: pass.read, begun: pass.read, cluster, pool, claim })
     });
     let is_scheduled = |drain: &Drain<'_>| history.schedule(drain.settings(), drain.now()).open_at(drain.now()).is_some();
     drains.filter(|drain| drain.is_due(history) && !drain.is_asked_for() && is_scheduled(drain)).collect()

@@ -10,13 +10,13 @@ use noderotation_core::api::{
 
 use super::{
     Case, Exception, drains,
-    drains::{By, Drain},
+    drains::Drain,
     first,
     moves::Move,
     stranding::names_node,
     warnings::{TRIAL, is_in_same_window},
 };
-use crate::judges::history::History;
+use crate::judges::{history::History, snapshot::Pool};
 
 pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let rollouts = drains::rollouts(history);
@@ -39,29 +39,15 @@ pub fn no_healthy_pod_moves_while_workloads_are_broken(history: &History, drains
         let exception = first([
             (Exception::AskedFor, drain.is_asked_for()),
             (Exception::OutOfTime, harmed.is_some() && drain.is_out_of_time(history)),
-            (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
-            (Exception::FreedPlace, harmed.is_none() && takes_freed_place(history, drains, &retries, drain)),
             (Exception::Retry, harmed.is_none() && (is_retry(history, &counting, &retries, drain) || is_repair(history, &broken, drain))),
             (Exception::SettleTimeoutZero, drain.is_unguarded()),
         ]);
         if exception == Some(Exception::Retry) {
             retries.push(drain);
         }
-        cases.push(Case { words: format!("{}: Pods leave {} ({:?}), although {why}", drain.now(), drain.name(), drain.by), exception });
+        cases.push(Case { words: format!("{}: Pods leave {}, although {why}", drain.now(), drain.name()), exception });
     }
     cases
-}
-
-/// Whether Karpenter has started this drift beside a retry, in the place of a drain that ended since the last pass. Each
-/// such drain frees one place in the NodePool disruption budget.
-fn takes_freed_place(history: &History, drains: &[Drain<'_>], retries: &[&Drain<'_>], drain: &Drain<'_>) -> bool {
-    let is_beside = |other: &Drain<'_>| other.decided == drain.decided && other.pool.name() == drain.pool.name();
-    let Some(pool) = history.moments[drain.begun].cluster.pool(drain.pool.name()) else { return false };
-    let deleting = drain.pool.claims().filter(|claim| claim.metadata.is_deleting()).map(|claim| &claim.metadata.name);
-    let earlier = Vec::from_iter(drains.iter().take_while(|other| other.name() != drain.name()).filter(|other| is_beside(other)));
-    let others = deleting.chain(earlier.iter().map(|other| &other.claim.metadata.name));
-    let freed = others.filter(|name| pool.claim(name).is_none() || pool.terminating.contains(*name)).count();
-    drain.by == By::Drift && retries.iter().any(|retry| is_beside(retry)) && earlier.len() <= freed
 }
 
 /// Returns the workloads that were healthy before their move in this NodePool, and are broken at the same time. One that
@@ -112,7 +98,8 @@ fn is_retry(history: &History, counting: &[&Move<'_>], retries: &[&Drain<'_>], d
     let source = drain.cluster.destination(drain.pool);
     let has_template_changed =
         halted.pool(drain.pool.name()).is_some_and(|then| halted.destination(then).note(keys::HASH) != source.note(keys::HASH));
-    let has_drifted = source.claims().any(|claim| claim.drifted_at() > Some(halted.now));
+    let has_drifted =
+        drain.cluster.siblings(drain.pool).chain([source]).flat_map(Pool::claims).any(|claim| claim.drifted_at() > Some(halted.now));
     let has_failed = |retry: &Drain<'_>| counting.iter().any(|moved| moved.drain.name() == retry.name());
     let is_taken = |retry: &&Drain<'_>| {
         let is_same_turn = retry.now() >= window && retry.cluster.destination(retry.pool).note(keys::HASH) == source.note(keys::HASH);

@@ -2,11 +2,7 @@
 
 use noderotation_core::api::keys;
 
-use super::{
-    Case, Exception,
-    drains::{By, Drain},
-    first,
-};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{history::History, snapshot::Replica};
 
 pub fn no_protected_job_is_drained_before_the_last_chance(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
@@ -22,5 +18,5 @@ pub fn no_protected_job_is_drained_before_the_last_chance(history: &History, dra
             exception: first([(Exception::AskedFor, drain.is_asked_for()), (Exception::LastChance, drain.is_last_chance(history))]),
         })
     };
-    drains.iter().filter(|drain| drain.by == By::Pass).filter_map(case).collect()
+    drains.iter().filter_map(case).collect()
 }

@@ -3,12 +3,7 @@
 use chrono::TimeDelta;
 use noderotation_core::api::time::later;
 
-use super::{
-    Case, Exception,
-    drains::{By, Drain},
-    first,
-    moves::since_condition,
-};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{
     history::History,
     snapshot::{Pool, Replica, Service, is_leaving},
@@ -16,8 +11,6 @@ use crate::judges::{
 
 /// Twice `drainEstimate`. A node that is out of time waits no longer for another drain.
 const HANGS: TimeDelta = TimeDelta::minutes(20);
-/// A Pod is late after 2 minutes, and the next pass sees that.
-const LATE: TimeDelta = TimeDelta::minutes(3);
 
 pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -32,13 +25,7 @@ pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drain
             let takes_pod =
                 |drain: &&Drain<'_>| drain.decided > evicting.decided && drain.takes_ready_pod_of(&drain.cluster.services[index]);
             let drain = begun().rfind(takes_pod).unwrap_or(evicting);
-            let words = format!(
-                "{}: the drain of {} ({:?}) leaves {} without a Ready Pod",
-                pair[1].cluster.now,
-                drain.name(),
-                drain.by,
-                after.name
-            );
+            let words = format!("{}: the drain of {} leaves {} without a Ready Pod", pair[1].cluster.now, drain.name(), after.name);
             cases.push(Case { words, exception: exception(history, drains, drain, index) });
         }
     }
@@ -56,13 +43,10 @@ fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: 
     let is_ill = || !elsewhere().any(is_moving) && !is_harmed(history, drains, drain, index);
     let mut staying = drain.cluster.pools.iter().flat_map(Pool::claims).filter(|claim| !is_leaving(claim));
     let had_another = staying.any(|claim| elsewhere().any(|pod| pod.node() == claim.node() && !is_ours(pod)));
-    let has_late_pod = service.pods.iter().any(|pod| pod.is_starting && since_condition(pod, drain.now()) > LATE);
     first([
         (Exception::OneNode, here >= service.wanted),
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, !drain.takes_ready_pod_of(service)),
-        (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift),
-        (Exception::DriftBesideMissingPods, drain.by == By::Drift && !(has_late_pod && is_harmed(history, drains, drain, index))),
         (Exception::IllAndOutOfTime, is_ill() && drain.is_out_of_time(history)),
         (Exception::IllAfterwards, had_another),
         (Exception::SettleTimeoutZero, drain.is_unguarded()),
@@ -78,7 +62,7 @@ pub fn is_harmed(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, ind
         let has_recovered = since().any(|pair| pair[1].cluster.now >= settled && is_whole(&pair[0].cluster.services[index]));
         earlier.takes_ready_pod_of(service) && is_whole(service) && !has_recovered && !history.forgets(earlier.decided..drain.decided)
     };
-    drains.iter().filter(|earlier| earlier.begun <= drain.decided && earlier.by != By::UnwatchedDrift).any(harms)
+    drains.iter().filter(|earlier| earlier.begun <= drain.decided).any(harms)
 }
 
 fn is_whole(service: &Service) -> bool {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use noderotation_core::api::time::{Time, from_api};
 
-use super::drains::{By, Drain};
+use super::drains::Drain;
 use crate::judges::{
     history::History,
     snapshot::{Pool, Replica, Service, Snapshot, is_leaving},
@@ -56,14 +56,6 @@ impl<'a> Move<'a> {
             ended_at: None,
             is_moved_back: false,
         };
-        // Karpenter can replace a drifted node between two passes. Only the time of the last one says how far to look back.
-        let shows_command = |moment: &usize| {
-            history.moments[*moment].cluster.pool(drain.pool.name()).and_then(|pool| pool.claim(drain.name())).is_some_and(is_leaving)
-        };
-        let is_unseen = matches!(drain.by, By::Drift | By::UnwatchedDrift) && !seen.range(drain.decided..drain.begun).any(shows_command);
-        if is_unseen && !history.knows_last_pass {
-            return moved;
-        }
         let mut new_pods = NewPods { drain, before, downtime: BTreeMap::new() };
         let mut last_failure = None;
         for (index, pair) in (drain.begun..).zip(history.moments[drain.begun - 1..].windows(2)) {
@@ -114,7 +106,7 @@ impl<'a> Move<'a> {
 /// Whether a Pod was created after the moment `broken`, and all Ready Pods are on nodes that the drain already saw.
 fn is_moved_back(history: &History, drain: &Drain<'_>, broken: usize, cluster: &Snapshot, service: usize) -> bool {
     let (broke_at, service) = (history.moments[broken].cluster.now, &cluster.services[service]);
-    let older = || drain.pool.claims().filter(|claim| claim.metadata.creation_timestamp < Some(drain.now() - TimeDelta::hours(1)));
+    let older = || drain.claims().filter(|claim| claim.metadata.creation_timestamp < Some(drain.now() - TimeDelta::hours(1)));
     let is_on_old_node = |pod: &Replica| older().any(|claim| claim.node() == pod.node());
     service.serving().all(is_on_old_node) && service.serving().any(|pod| pod.object.metadata.creation_timestamp > Some(broke_at))
 }

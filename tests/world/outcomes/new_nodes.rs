@@ -2,11 +2,7 @@
 
 use noderotation_core::pods::node_of;
 
-use super::{
-    Case, Exception,
-    drains::{By, Drain},
-    first,
-};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{
     history::{History, Reap},
     snapshot::claim_of,
@@ -14,7 +10,7 @@ use crate::judges::{
 
 pub fn no_pass_deletes_a_new_node_that_is_needed(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let of_pods = history.reaps.iter().filter_map(|reap| needed_by_pod(history, reap));
-    let ours = drains.iter().filter(|drain| drain.by == By::Pass && !history.is_forged);
+    let ours = drains.iter().filter(|_| !history.is_forged);
     of_pods.chain(ours.filter_map(|drain| needed_by_drain(history, drain))).collect()
 }
 

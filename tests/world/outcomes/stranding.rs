@@ -5,17 +5,13 @@ use noderotation_core::{
     pods::{has_volume, is_ownerless, required_terms},
 };
 
-use super::{
-    Case, Exception,
-    drains::{By, Drain},
-    first,
-};
+use super::{Case, Exception, drains::Drain, first};
 use crate::judges::{history::History, snapshot::Replica};
 
 pub fn no_drain_strands_a_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let Some(end) = history.moments.last() else { return Vec::new() };
     let mut cases = Vec::new();
-    for drain in drains.iter().filter(|drain| matches!(drain.by, By::Pass | By::Mark) && drain.pool.pinned.contains(drain.name())) {
+    for drain in drains.iter().filter(|drain| drain.pool.pinned.contains(drain.name())) {
         for (service, at_the_end) in drain.cluster.services.iter().zip(&end.cluster.services) {
             let Some(pod) = service.serving().find(|pod| pod.node() == Some(drain.node())) else { continue };
             let is_stranded = at_the_end.pods.iter().any(|pod| pod.node().is_none());

@@ -22,12 +22,7 @@ use crate::{
         history::History,
         snapshot::{Pool, Replica, Service, Snapshot, is_local},
     },
-    outcomes::{
-        Case, Exception, drains,
-        drains::{By, Drain},
-        first,
-        stranding::is_lost_by_drain,
-    },
+    outcomes::{Case, Exception, drains, drains::Drain, first, stranding::is_lost_by_drain},
     scenario::{Scenario, begin},
 };
 
@@ -54,8 +49,8 @@ pub fn play_and_compare(scenario: &Scenario, defect: Option<Defect>) -> Told {
         cases.extend(killed_jobs(history, drain, deleted_alone));
         cases.extend(lost_majorities(scenario, history, &drains, drain));
         for Case { words, exception } in cases {
-            let words = format!("{NAME} {}: the drain of {} ({:?}) {words}", drain.now(), drain.name(), drain.by);
-            match exception.or(matches!(drain.by, By::Drift | By::UnwatchedDrift).then_some(Exception::KarpentersOwnDrain)) {
+            let words = format!("{NAME} {}: the drain of {} {words}", drain.now(), drain.name());
+            match exception {
                 Some(exception) => told.exceptions.push((exception, words)),
                 None => told.wrong.push(words),
             }

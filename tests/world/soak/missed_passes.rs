@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 use noderotation_core::api::{events::Reason, time::Time};
-use worlds::{Ami, Case, END_OF_FAULT, Method, Stop};
+use worlds::{Ami, Case, END_OF_FAULT, Setup, Stop};
 
 use super::{
     Told,
@@ -106,53 +106,53 @@ fn assert_harmless(case: Case) {
 }
 
 const STARTS_ROLLOUT: &str = "Deployment ";
-const OPENS_BUDGET: &str = r#"for drift to [{"duration":"7997h37m0s","nodes":"1""#;
+const STARTS_DRAIN: &str = "delete, so that Karpenter drains";
 
 #[test]
 fn a_bad_ami_stops_soon_after_the_passes_and_pages_with_the_first() {
-    assert_harmless(Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::Drift, Stop::After(OPENS_BUDGET)) });
+    assert_harmless(Case { ami: Ami::Bad, minutes: 120, ..Case::new(Setup::Drift, Stop::After(STARTS_DRAIN)) });
 }
 
 #[test]
 fn an_ami_that_comes_while_no_pass_runs_replaces_nothing() {
-    let case = Case { ami: Ami::Bad, minutes: 120, ..Case::new(Method::LaterDrift, Stop::BeforeTheAmi) };
+    let case = Case { ami: Ami::Bad, minutes: 120, ..Case::new(Setup::LaterDrift, Stop::BeforeTheAmi) };
     assert_harmless(case);
 }
 
 #[test]
 fn a_rollout_that_was_reverted_during_the_gap_leads_to_no_eviction_after_the_window() {
-    assert_harmless(Case { minutes: 600, ..Case::new(Method::RevertedRollouts, Stop::After(STARTS_ROLLOUT)) });
+    assert_harmless(Case { minutes: 600, ..Case::new(Setup::RevertedRollouts, Stop::After(STARTS_ROLLOUT)) });
 }
 
 #[test]
 fn an_interrupted_deletion_is_not_repeated_after_the_window_or_during_a_freeze() {
-    let interrupted = Case::new(Method::Placeholder, Stop::Before("delete, so that Karpenter drains"));
+    let interrupted = Case::new(Setup::OneSlot, Stop::Before(STARTS_DRAIN));
     assert_harmless(Case { minutes: 600, ..interrupted });
     assert_harmless(Case { minutes: 4, is_frozen: true, ..interrupted });
 }
 
 #[test]
 fn an_attempt_that_only_lacked_passes_does_not_fail() {
-    for (method, stop) in [
-        (Method::Placeholder, Stop::After("create the placeholder")),
-        (Method::Placeholder, Stop::Before("create the placeholder")),
-        (Method::Placeholder, Stop::After(STARTS_ROLLOUT)),
-        (Method::Placeholder, Stop::Before(STARTS_ROLLOUT)),
-        (Method::HeldNode, Stop::After("cordon")),
+    for (setup, stop) in [
+        (Setup::OneSlot, Stop::After("create the placeholder")),
+        (Setup::OneSlot, Stop::Before("create the placeholder")),
+        (Setup::OneSlot, Stop::After(STARTS_ROLLOUT)),
+        (Setup::OneSlot, Stop::Before(STARTS_ROLLOUT)),
+        (Setup::HeldNode, Stop::After("cordon")),
     ] {
-        assert_harmless(Case::new(method, stop));
+        assert_harmless(Case::new(setup, stop));
     }
 }
 
 #[test]
 fn a_node_with_20_minutes_of_its_last_window_left_does_not_expire() {
-    let case = Case { window: 46, last_day: Some(0), ..Case::new(Method::Placeholder, Stop::After("create the placeholder")) };
+    let case = Case { window: 46, last_day: Some(0), ..Case::new(Setup::OneSlot, Stop::After("create the placeholder")) };
     assert_harmless(case);
 }
 
 #[test]
 fn with_a_pass_every_25_minutes_every_second_attempt_fails_and_names_the_cause() {
-    let mut scenario = Case::new(Method::Slots, Stop::Anywhere).scenario();
+    let mut scenario = Case::new(Setup::Slots, Stop::Anywhere).scenario();
     let stops = (0..8).map(|index| (minute(index * 25) + TimeDelta::seconds(1), Meddling::StopPasses(24)));
     scenario.meddling.extend(stops);
     let told = play(&scenario, None, None);
@@ -165,9 +165,11 @@ fn with_a_pass_every_25_minutes_every_second_attempt_fails_and_names_the_cause()
 
 #[test]
 fn workloads_that_broke_during_the_gap_page_although_a_pin_has_made_their_nodes_drift() {
-    let mut scenario = Case { ami: Ami::Bad, ..Case::new(Method::Drift, Stop::Anywhere) }.scenario();
-    scenario.meddling.extend([(minute(0) + TimeDelta::seconds(1), Meddling::StopPasses(120)), (minute(60), Meddling::NewAmiIn(0))]);
+    let case = Case { ami: Ami::Bad, minutes: 120, ..Case::new(Setup::Drift, Stop::After(STARTS_DRAIN)) };
+    let gap = case.gap(&play(&case.scenario(), None, None));
+    let mut scenario = gap.added_to(case.scenario());
+    scenario.meddling.push((minute(60), Meddling::NewAmiIn(0)));
     let told = play(&scenario, None, None);
-    let first = told.history.passes.iter().find(|pass| told.history.read_by(pass).now > minute(1)).unwrap();
+    let first = told.history.passes.iter().find(|pass| told.history.read_by(pass).now >= gap.end).unwrap();
     assert!(first.gauges_of("web").has_workloads_down, "{:#?}", told.log);
 }

@@ -49,14 +49,12 @@ fn most_cases(exception: Exception) -> usize {
         Exception::OneNode => 35_000,
         Exception::OutOfTime => 640,
         Exception::LastChance | Exception::SettleTimeoutZero => 370,
-        Exception::Retry | Exception::MergedByScheduler | Exception::MergedByKarpenter => 170,
-        Exception::IllAndOutOfTime | Exception::ReallyDown | Exception::DriftBesideMissingPods => 55,
+        Exception::Retry | Exception::MergedByScheduler => 170,
+        Exception::IllAndOutOfTime | Exception::ReallyDown => 55,
         Exception::IllAfterwards | Exception::OnlyUnreadyPods => 65,
         Exception::AskedFor => 36,
         Exception::LargerHost => 10,
-        Exception::KarpentersDrift => 15,
         Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,
-        Exception::KarpentersOwnDrain => 80,
         Exception::LossRequested | Exception::OwnerlessPod => 50,
         Exception::ExpiresWithLocalVolume | Exception::ExpiresWithJob => 320,
         Exception::ExpiresWithUnusedVolume | Exception::ExpiresWithIdleRunner => 25,
@@ -66,7 +64,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::ExpiresForMajority => 200,
         Exception::PodAfterLastRead => 40,
         Exception::NoRoomForAnotherHost => 2,
-        Exception::PodWaitsForLateNode | Exception::RolloutOvertaken | Exception::FreedPlace | Exception::NoTimeForAnotherHost => 5,
+        Exception::PodWaitsForLateNode | Exception::RolloutOvertaken | Exception::NoTimeForAnotherHost => 5,
     }
 }
 
@@ -157,7 +155,7 @@ fn play_with_its_log(seed: u64) {
     known_losses::take_from(&mut told, seed);
     println!("policy {}", scenario.policy);
     for spec in &scenario.pools {
-        println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption]));
+        println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec]));
         spec.placed.iter().for_each(|placed| println!("{placed:?}"));
     }
     println!("{:?}", scenario.model);
@@ -179,7 +177,7 @@ fn invariants_hold_in_every_world() {
     let only = std::env::var("NODEROTATION_THEMES").ok();
     let started = Instant::now();
     let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
-    let of_fixed_seeds = Mutex::new(Sums::default());
+    let (of_fixed_seeds, with_sibling) = (Mutex::new(Sums::default()), Mutex::new(Sums::default()));
     let work = || {
         for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
             let scenario = Scenario::of(seed);
@@ -192,6 +190,9 @@ fn invariants_hold_in_every_world() {
                 let mut fixed = of_fixed_seeds.lock().unwrap();
                 fixed.add(&scenario, &told);
                 fixed.with_known_losses += usize::from(has_known_loss);
+            }
+            if scenario.has_sibling {
+                with_sibling.lock().unwrap().add(&scenario, &told);
             }
             let mut sums = sums.lock().unwrap();
             sums.add(&scenario, &told);
@@ -208,17 +209,14 @@ fn invariants_hold_in_every_world() {
     let Sums { worlds, rotations, writes, failing, .. } = &sums;
     println!("{worlds} worlds from seed {first} on, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
     sums.print();
+    let with_sibling = with_sibling.into_inner().unwrap();
+    println!("Of these, {} worlds have weighted NodePools:", with_sibling.worlds);
+    with_sibling.print();
     assert!(rotations > worlds, "{rotations} rotations only");
     let count = |name| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count());
     let broken = Vec::from_iter(judge_names().map(count));
     assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
     of_fixed_seeds.into_inner().unwrap().assert_below_ceilings();
-}
-
-/// A drain ends while it gives up its turn, and two writes of that are lost.
-#[test]
-fn a_success_counts_once_whichever_writes_are_lost() {
-    assert_eq!(play(&Scenario::of(407), None, None).wrong, [""; 0]);
 }
 
 /// A Deployment scales down during a deploy, and loses the new Pods that weren't Ready yet.
@@ -228,22 +226,17 @@ fn a_deploy_that_is_scaled_down_ends_and_holds_no_node() {
     assert_eq!(play(&Scenario::of(482), None, None).wrong, [""; 0]);
 }
 
-/// During a blocked rollout, its Deployment scales up, its NodePool is replaced, a write is rejected, or passes overlap.
-/// And a deleted NodeClaim can't be written.
+/// During a blocked rollout, its Deployment scales up. And a deleted NodeClaim can't be written.
 #[test]
 #[ignore = "make verify"]
 fn invariants_hold_if_a_rotation_is_interrupted() {
-    for seed in [399, 515, 1063, 1231, 855] {
+    for seed in [399, 855] {
         assert_eq!(play(&Scenario::of(seed), None, None).wrong, [""; 0], "seed {seed}");
     }
 }
 
-/// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
-/// and drift that overtakes a placeholder.
 #[test]
 #[ignore = "make verify"]
-fn invariants_hold_in_rare_worlds() {
-    for seed in [196, 940, 1205, 1607, 1630] {
-        assert_eq!(play(&Scenario::without_hazards(seed), None, None).wrong, [""; 0], "seed {seed} without hazards");
-    }
+fn invariants_hold_if_a_drain_hangs_under_max_in_flight() {
+    assert_eq!(play(&Scenario::without_hazards(196), None, None).wrong, [""; 0]);
 }

@@ -41,7 +41,10 @@ fn the_steps_leave_no_deprecated_field_no_old_budget_and_no_tie() {
     let between_windows = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 5 * * 0,1,2,3,4,5,6", "duration": "20h0m0s"});
     assert_eq!(budgets("spot"), json!([{"nodes": "0", "reasons": ["Drifted"]}, {"nodes": "20%"}]));
     assert_eq!(budgets("fixed"), json!([{"nodes": "20%"}, between_windows]));
-    assert!(steps.contains("kubectl patch nodepool prepaid spot --type=merge -p '{\"spec\""), "an addition keeps the entry: {steps}");
+    for pool in ["prepaid", "spot"] {
+        let handover = format!("kubectl patch nodepool {pool} --field-manager=noderotation --type=merge -p ");
+        assert!(steps.contains(&handover), "an addition keeps the entry: {steps}");
+    }
 
     let again = init(&after, "daily 01:00-05:00");
     assert!(again.is_safe && again.changes.is_empty() && again.rivals.is_empty(), "{}", report(&again));

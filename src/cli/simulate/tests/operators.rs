@@ -154,17 +154,3 @@ fn two_pools_of_one_name_are_an_error_unless_they_are_equal() {
     assert!(both(without_grace()).unwrap_err().contains("a different NodePool with this name"));
     assert!(both(life()).is_ok());
 }
-
-#[test]
-fn a_dump_without_field_managers_is_named_where_they_matter() {
-    let mut web = pool("web", &life(), [10]);
-    web[0]["metadata"]["resourceVersion"] = json!("7");
-    let windows = [super::whatif::parse_window("daily 01:00-05:00 Europe/Berlin").unwrap()];
-    let is_named = |holds_drift: bool| {
-        let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "driftInWindows": holds_drift});
-        let policy =
-            json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "nights"}, "spec": spec});
-        assumes(&forecast(&[web.clone(), vec![policy]], "1"), "--show-managed-fields")
-    };
-    assert_eq!([true, false].map(is_named), [true, false]);
-}

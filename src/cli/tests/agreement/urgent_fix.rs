@@ -56,7 +56,7 @@ fn whatever_keeps_a_due_node_waiting_in_an_open_window_is_on_the_screen() {
     let mut table = String::new();
     for kind in BlockerKind::ALL.iter().filter(|kind| **kind != BlockerKind::WindowClosed) {
         let status = status_in(Format::Table, &troubles::add(due(), *kind));
-        assert!(status != calm || *kind == BlockerKind::AlreadyDrifted, "{kind:?}");
+        assert!(status != calm, "{kind:?}");
         let mut rows = status.lines().filter(|line| line.starts_with("web ") && !line.contains("in the next pass"));
         if let Some(row) = rows.find(|row| row.contains("Next node") || row.contains("due node")) {
             writeln!(table, "{kind:?}: {}", row["web".len()..].trim()).unwrap();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::fields::{Kind, List, ValidationRule};
 use crate::{
     api::{budget::Nodes, keys, safe_text::one_line, time::parse_duration, zone::Zone},
-    policy::{AgeThreshold, ReplacementMethod},
+    policy::AgeThreshold,
 };
 
 pub(super) const BOOLEAN: Kind<bool> =
@@ -38,18 +38,17 @@ pub(super) const CHANCES: Kind<i64> = Kind {
     rule: None,
 };
 
-pub(super) const WAY: Kind<ReplacementMethod> = Kind {
+/// `surge.by`, read as whether it is `Karpenter`.
+pub(super) const BY_KARPENTER: Kind<bool> = Kind {
     schema: r#"{"type": "string", "enum": ["Placeholder", "Karpenter"]}"#,
     message: "must be Placeholder or Karpenter",
-    read: |value| {
-        [ReplacementMethod::Placeholder, ReplacementMethod::Karpenter].into_iter().find(|method| *value == serde_json::json!(method))
-    },
+    read: |value| value.as_str().filter(|by| ["Placeholder", "Karpenter"].contains(by)).map(|by| by == "Karpenter"),
     rule: None,
 };
 
 const SOME_NODES: &str = "must be a number of nodes from 1 to 99999, or a percentage from 1% to 100%";
 
-pub const AT_ONCE: Kind<Nodes> = Kind {
+pub const NODES: Kind<Nodes> = Kind {
     schema: r#"{"x-kubernetes-int-or-string": true, "maxLength": 5}"#,
     message: SOME_NODES,
     read: |value| {

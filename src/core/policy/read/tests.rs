@@ -15,6 +15,7 @@ use crate::{
 };
 
 mod crd;
+mod deprecated;
 
 const KEY: &str = "must be a label key, such as workload or example.com/team";
 const DURATION: &str = "must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h";
@@ -99,10 +100,7 @@ fn a_policy_with_many_fields_is_read_whole() {
         })),
         settings: Settings {
             max_age: None,
-            by: crate::policy::ReplacementMethod::Placeholder,
-            at_once: crate::api::budget::Nodes::Percent(10),
             max_surge: crate::api::budget::Nodes::Count(1),
-            drift_in_windows: false,
             replace_drifted: false,
             settle_timeout: span("10m"),
             age_threshold: AgeThreshold::Override(span("240h")),
@@ -131,6 +129,7 @@ fn a_policy_with_many_fields_is_read_whole() {
             whole_node_reservation: true,
         },
         problems: vec![],
+        conversion: None,
         status: json!({"matchedNodePools": 2}),
     };
     assert_eq!(policy(&serde_yaml_ng::from_str(WHOLE).unwrap()), expected);
@@ -164,7 +163,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "prePull": {"enabled": true},
         "pause": true,
     }));
-    let fields = "nodePoolSelector, ageThreshold, maxAge, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
+    let fields = "nodePoolSelector, ageThreshold, maxAge, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, replaceDrifted, surge, prePull, driftInWindows";
     let surge = "maxUnavailable, maxSurge, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, \
                  drainEstimate, drainTimeout, matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "no replacement node can have the same kubernetes.io/hostname: remove this label";
@@ -416,15 +415,10 @@ fn days_may_be_ranges_also_over_the_weekend() {
 }
 
 #[test]
-fn karpenter_takes_a_number_or_a_share_and_no_field_of_the_placeholder() {
-    let of = |at_once: Value| with(json!({"surge": {"by": "Karpenter", "atOnce": at_once}}));
-    assert_eq!([json!(4), json!("4"), json!("25%"), Value::Null].map(|right| of(right).settings.at_once.count_in(13)), [4, 4, 4, 2]);
+fn max_surge_is_a_number_or_a_percentage() {
+    let of = |nodes: Value| with(json!({"surge": {"maxSurge": nodes}}));
+    assert_eq!([json!(4), json!("4"), json!("25%"), Value::Null].map(|right| of(right).settings.max_surge.count_in(13)), [4, 4, 4, 1]);
     for wrong in [json!(0), json!("0%"), json!("101%"), json!(1.5), json!("+4"), json!(-1)] {
-        assert_eq!(problems(&of(wrong.clone())), [format!("spec.surge.atOnce: {wrong}: {}", AT_ONCE.message)]);
+        assert_eq!(problems(&of(wrong.clone())), [format!("spec.surge.maxSurge: {wrong}: {}", NODES.message)]);
     }
-    let mixed = with(json!({"surge": {"by": "Karpenter", "wholeNodeReservation": false}}));
-    assert_eq!(
-        problems(&mixed),
-        ["spec.surge.wholeNodeReservation: false: wholeNodeReservation doesn't apply with by: Karpenter: remove it"]
-    );
 }

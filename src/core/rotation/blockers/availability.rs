@@ -44,19 +44,6 @@ pub(crate) fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) ->
     }
 }
 
-/// Returns each Node that runs a Ready Pod of a moved workload that isn't available yet, with its hold. It doesn't list
-/// Pods by node.
-pub(crate) fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Blocker)>, Missing> {
-    let is_recent = |workload: &&Workload| has_just_recovered(context, workload, context.settings().settle_timeout);
-    let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
-    let holds = moved.map(|workload| {
-        let Some(hold) = hold(context, workload, "")? else { return Ok(Vec::new()) };
-        let serving = WorkloadStatus::read(context, workload)?.into_iter().flat_map(|status| status.serving);
-        Ok(serving.map(|(node, _)| (node, hold.clone())).collect())
-    });
-    Ok(Missing::all(holds)?.into_iter().flatten().collect())
-}
-
 /// Whether the drain of this baseline is proceeding normally. Other rules handle one that is stuck.
 fn is_on_time(context: &PoolContext<'_>, baseline: &Baseline) -> bool {
     let deleted = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.metadata.deletion_timestamp);

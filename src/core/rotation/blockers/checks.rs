@@ -1,11 +1,6 @@
 //! Runs the checks that find the holds of a node. `holds` decides which of them are overridden.
 
-use super::{
-    last_resort::LastResort,
-    pinned_pods,
-    pods::{self, Drainer},
-    ready_replicas, rejected, skewed_pods, unrecovered_workloads, volumes,
-};
+use super::{last_resort::LastResort, pinned_pods, pods, ready_replicas, rejected, skewed_pods, unrecovered_workloads, volumes};
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
@@ -25,24 +20,12 @@ const CHECKS: [Check; 5] = [Check::Rollouts, Check::Pods, Check::Workloads, Chec
 /// Returns all holds of the node against this action, including overridden ones.
 pub(crate) fn find_all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
-    let found = Missing::all(checks.map(|check| run_check(context, claim, check, act)))?;
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check)))?;
     Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
 }
 
-/// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
-pub(crate) fn against_drift<'a>(context: &PoolContext<'_>, drifted: &[&'a NodeClaim]) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
-    let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
-    let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
-    let found = Missing::all(checks.map(|check| match check {
-        Check::Rollouts | Check::Pods | Check::Replicas | Check::Placement => each(check),
-        Check::Workloads => unrecovered_workloads::holds_of_all(context, drifted),
-    }))?;
-    let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
-    Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())
-}
-
 /// Runs one check on the node, and returns the holds that it finds.
-fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
+fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check) -> Result<Vec<Blocker>, Missing> {
     let or_unreadable = |hold: Result<_, _>| hold.or_else(|missing| pods::hold_for_unreadable_fact(context, claim, missing).map(Some));
     let hold = match check {
         Check::Replicas => {
@@ -55,9 +38,7 @@ fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Ac
             Ok(context.view.or_default_if_failed(rollouts::find_hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim)))
         }
         Check::Pods => {
-            let drainer = if matches!(act, Act::KeepMark | Act::OpenDrift) { Drainer::Karpenter } else { Drainer::Pass };
-            let (of_pods, unused) =
-                Missing::both(pods::hold(context, claim, drainer), or_unreadable(volumes::hold_for_unused(context, claim)))?;
+            let (of_pods, unused) = Missing::both(pods::hold(context, claim), or_unreadable(volumes::hold_for_unused(context, claim)))?;
             return Ok(of_pods.into_iter().chain(unused).collect());
         }
         Check::Placement => context.view.or_default_if_failed(pods::unschedulable_pod_blocker(context, claim)),
@@ -75,7 +56,7 @@ pub(crate) fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Bloc
 /// It is asked for many nodes, and those checks would cost further reads.
 pub(super) fn last_resorts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<LastResort>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_outlast_last_moment());
-    let found = Missing::all(checks.map(|check| run_check(context, claim, check, Act::Start)))?;
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check)))?;
     let lasting = found.iter().flatten().filter(|hold| hold.kind.row().shown == Shown::Held);
     Ok(lasting.filter(|hold| !is_brief(context, claim, hold)).map(|hold| LastResort::of(claim, hold)).collect())
 }

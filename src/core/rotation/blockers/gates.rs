@@ -10,14 +10,14 @@ use crate::{
         safe_text::{NAMED, list_first, with_colons},
         time::{format_duration, later, to_annotation},
     },
-    policy::{Policy, ReplacementMethod, successor},
+    policy::{Policy, successor},
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         context::PoolContext,
         drain,
         slots::surge,
-        state::{Change, PoolState, Recovery, Transition},
+        state::{PoolState, Recovery},
     },
     schedule::findings::{Code, Level},
 };
@@ -68,7 +68,6 @@ pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolS
             .push(Blocker::new(BlockerKind::MaxInFlight, format!("{}, with {} in flight", describe_max_in_flight(max), context.in_flight)));
     }
     gates.extend(timed_gates(context, policy, &state.recovery).into_iter().chain(stagger_gate(context)));
-    gates.extend(fresh_failure(context, &state.transitions));
     gates
 }
 
@@ -128,25 +127,12 @@ fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
 fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     let stuck = drain::in_slots(context).filter(|claim| drain::is_overlong(context, claim));
     let names = Vec::from_iter(stuck.map(|claim| &claim.metadata.name));
-    if context.settings().by != ReplacementMethod::Placeholder || names.len() < context.max_surge() {
+    if names.len() < context.max_surge() {
         return None;
     }
     let drains = list_first(names, NAMED);
     let detail = format!("every slot has a stuck drain ({drains}); a slot is released when other nodes would otherwise expire");
     Some(Blocker::new(BlockerKind::StuckDrains, detail))
-}
-
-/// Returns a `FailurePause` gate after an abort or a failure that is not yet recorded on the NodePool.
-fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Option<Blocker> {
-    let detail = if context.marks.claims.keys().any(|name| context.is_aborted(name)) {
-        "a user aborted the rotation"
-    } else if transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_))) {
-        "a rotation attempt has just failed"
-    } else {
-        return None;
-    };
-    let until = later(context.now, context.settings().failure_pause);
-    Some(Blocker { until: Some(until), ..Blocker::new(BlockerKind::FailurePause, detail) })
 }
 
 /// The number of NodePools in each start group, and also the number of groups.

@@ -1,4 +1,4 @@
-//! Judges all holds of one node, once for every method and screen. A held node is only replaced if they are overridden.
+//! Judges all holds of one node, once for passes and screens. A held node is only replaced if they are overridden.
 
 use std::cmp::Reverse;
 
@@ -90,15 +90,9 @@ impl Holds {
         })
     }
 
-    /// Returns the first hold if all are overridden. It decides how the node is replaced.
+    /// Returns the first hold if all are overridden.
     pub(crate) fn overridden(&self) -> Option<&Hold> {
         self.remaining().next().filter(|_| self.all.iter().all(|hold| hold.overridden_by.is_some()))
-    }
-
-    /// Returns the hold that requires unmarking the node before Karpenter replaces it. Later checks take precedence, because
-    /// Karpenter doesn't know about their holds.
-    pub(crate) fn against_mark(&self) -> Option<&Hold> {
-        self.remaining().rfind(|hold| !hold.is_overridden(Then::GoesLast))
     }
 
     /// Returns the holds that let the node expire rather than lose a Pod, its work or its data. Young Jobs are only waited for.

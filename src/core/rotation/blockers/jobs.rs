@@ -7,7 +7,7 @@
 
 use chrono::TimeDelta;
 
-use super::pods::{self, Drainer};
+use super::pods;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -39,7 +39,7 @@ pub(crate) struct Outlook {
 /// Returns the outlook of a node that Jobs hold, or `None` if a cordon probably won't help: one of them is too old, or
 /// another Pod would still hold the node. Those Pods must have been read already.
 pub(super) fn outlook(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Outlook> {
-    let held = pods::blocking_pods(context, claim, Drainer::Pass).ok()?.ok()?.held;
+    let held = pods::blocking_pods(context, claim).ok()?.ok()?.held;
     let (held, others): (Vec<_>, Vec<_>) = held.into_iter().partition(|held| held.would_lose_work(context.now));
     let started = held.iter().filter_map(|held| start_time(held.pod).or(held.pod.metadata.creation_timestamp)).min()?;
     let last_created = held.iter().filter_map(|held| held.pod.metadata.creation_timestamp).max();

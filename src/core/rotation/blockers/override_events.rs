@@ -13,7 +13,7 @@ use crate::{
     view::Missing,
 };
 
-/// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
+/// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete this node now.
 pub(crate) fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
     let mut holds = checks::find_all(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
@@ -25,7 +25,7 @@ pub(crate) fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &Nod
 }
 
 /// Returns an Event for each of these blockers that is a safeguard and is overridden for this node.
-pub(crate) fn for_safeguards<'a>(
+fn for_safeguards<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     blockers: impl Iterator<Item = &'a Blocker>,

@@ -1,26 +1,19 @@
 //! Implements `pauseWhile`: no rotation starts while a Prometheus query returns a result or fails.
 
 use crate::{
-    api::{
-        events::Reason,
-        karpenter::NodeClaim,
-        query::QueryResult,
-        state::{Due, State},
-    },
-    policy::ReplacementMethod,
+    api::{events::Reason, karpenter::NodeClaim, query::QueryResult, state::State},
     rotation::{
         blocker::{Blocker, Blockers},
         blocker_table::{Act, BlockerKind},
         context::PoolContext,
     },
-    stored::marks::{Marks, Phase},
     view::Missing,
 };
 
 /// Returns the blocker if the `pauseWhile` query returns a result or fails. The query is only evaluated if something
 /// could proceed despite the other blockers, `gates`.
-pub(crate) fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
-    let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates, marks)) else { return Ok(None) };
+pub(crate) fn find_blocker(context: &PoolContext<'_>, gates: &Blockers) -> Result<Option<Blocker>, Missing> {
+    let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates)) else { return Ok(None) };
     let result = context.view.query(query)?;
     let (kind, reason, advice) = match result {
         QueryResult::Empty | QueryResult::NotAsked => return Ok(None),
@@ -34,31 +27,14 @@ pub(crate) fn find_blocker(context: &PoolContext<'_>, gates: &Blockers, marks: &
     Ok(Some(Blocker::new(kind, detail).with_event(event.explaining(kind))))
 }
 
-/// Whether a start, a retry, a drain or a replacement for drift could happen now, if `pauseWhile` allowed it.
-fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bool {
-    let settings = context.settings();
-    // A node can drift at any moment, so the NodePool disruption budget is open even if none is drifted.
-    if settings.drift_in_windows && gates.allow(Act::OpenDrift) {
-        return true;
-    }
-    let starts_rotation = |due: Due| due != Due::Drift || settings.replace_drifted;
-    let has_candidate = context.candidates().iter().any(|candidate| starts_rotation(candidate.due));
+/// Whether a start, a retry or a drain could happen now, if `pauseWhile` allowed it.
+fn could_start(context: &PoolContext<'_>, gates: &Blockers) -> bool {
     let next_act = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::None | State::Failed => Some(Act::Retry),
         State::Pending => Some(Act::Drain),
         State::Draining => (!claim.metadata.is_deleting()).then_some(Act::Drain),
         State::Expired => None,
     };
-    if context.anchored().filter_map(next_act).any(|act| gates.allow(act)) {
-        return true;
-    }
-    match settings.by {
-        ReplacementMethod::Placeholder => has_candidate && context.taken_slots() < context.max_surge() && gates.allow(Act::Start),
-        ReplacementMethod::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
-        ReplacementMethod::Karpenter => {
-            // Karpenter would try again after a launch that fails.
-            let has_mark = marks.marked().any(|mark| matches!(mark.phase, Phase::Marked | Phase::Launching(_)));
-            (has_candidate || has_mark) && gates.allow(Act::KeepMark)
-        }
-    }
+    let has_work = !context.candidates().is_empty() && context.taken_slots() < context.max_surge();
+    context.anchored().filter_map(next_act).chain(has_work.then_some(Act::Start)).any(|act| gates.allow(act))
 }

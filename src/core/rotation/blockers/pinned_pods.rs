@@ -33,9 +33,3 @@ pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Optio
     );
     Ok(Some(Blocker { remedy: Some(remedy), pod: Some(pod), ..Blocker::new(BlockerKind::PodPinned, detail) }))
 }
-
-/// Whether the node has such a Pod, even one that doesn't hold it. Karpenter finds no other node for that Pod, so it
-/// refuses a mark.
-pub(crate) fn is_any_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(context.view.or_default_if_failed(context.view.pods_of_claim(claim))?.iter().any(is_pinned_replica))
-}

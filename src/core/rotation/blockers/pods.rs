@@ -11,7 +11,6 @@ use crate::{
         pod::Pod,
         time::{Time, later, to_annotation},
     },
-    headroom,
     pods::{
         budgets::{STARTING, awaits_a_successor, exhausted_at, in_namespace_of},
         eviction::{self, Cause, HeldPod},
@@ -29,25 +28,9 @@ use crate::{
     view::{Missing, Unread},
 };
 
-/// Who starts the drain of a node.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Drainer {
-    /// Karpenter, for a mark or for drift. It ignores `noderotation.io/move`.
-    Karpenter,
-    /// A pass, which honors `noderotation.io/move`.
-    Pass,
-}
-
 /// Returns the hold of a node whose Pods can't all be evicted now, or whose Pods or PDBs can't be read.
-pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
-    eviction_hold(context, claim, drainer).or_else(|missing| hold_for_unreadable_fact(context, claim, missing).map(Some))
-}
-
-/// Whether the node needs a Pod's `noderotation.io/move: drain` opt-in to be drained. Karpenter ignores that
-/// annotation, so only a pass can start the drain.
-pub(crate) fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;
-    Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
+pub(crate) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    eviction_hold(context, claim).or_else(|missing| hold_for_unreadable_fact(context, claim, missing).map(Some))
 }
 
 /// Returns a blocker if one of the node's Pods, or its volume, allows no new node of the NodePool. No deadline overrides
@@ -59,12 +42,7 @@ pub(super) fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeC
     let refused = Missing::all(fit::moving(pods, claim, node).into_iter().map(|pod| Ok(refusal(pod)?.map(|why| (pod_name(pod), why)))))?;
     let Some((pod, why)) = refused.into_iter().flatten().min() else { return Ok(None) };
     let detail = format!("Pod {pod} can't be scheduled on any new node of {}: {why}", context.destination.describe());
-    let outlook = match claim.deadline() {
-        _ if may_drift_to_other_pools(context, claim) => {
-            Some(" It has drifted, so Karpenter may move its Pods to another NodePool.".into())
-        }
-        deadline => deadline.map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at))),
-    };
+    let outlook = claim.deadline().map(|at| format!(" Unless that changes, the node will expire on {}.", to_annotation(at)));
     let message = format!("NodeClaim {name} is skipped, because {detail}.{}", outlook.unwrap_or_default());
     let event = context.notice(Reason::PodFitsNoNewNode, message).on(name).explaining(BlockerKind::FitsNoNewNode);
     Ok(Some(Blocker::new(BlockerKind::FitsNoNewNode, detail).with_event(Notice { pod: Some(pod), ..event })))
@@ -88,24 +66,6 @@ fn why_refused(
     }
 }
 
-/// Whether `driftInWindows` lets Karpenter replace this node although its own NodePool can't, because others accept its Pods.
-/// Pods that haven't been read are assumed to fit.
-pub(crate) fn may_drift_to_other_pools(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    if !context.settings().drift_in_windows || claim.drifted_at().is_none() {
-        return false;
-    }
-    let can_launch = |pool: &&NodePool| pool.spec.replicas.is_none() && !pool.metadata.is_deleting() && headroom::full(pool, 0).is_none();
-    let pools = Vec::from_iter(context.view.all_pools().into_iter().filter(can_launch));
-    let (node, pods) = (context.view.node(claim.node().unwrap_or_default()), context.view.pods_of_claim(claim));
-    let is_accepted = |node, pod| pools.iter().any(|pool| !matches!(why_refused(context, pool, (claim, node), pod), Ok(Some(_))));
-    pools.iter().any(|pool| pool.metadata.name != context.name())
-        && node
-            .ok()
-            .flatten()
-            .zip(pods.ok())
-            .is_none_or(|(node, pods)| fit::moving(pods, claim, node).iter().all(|pod| is_accepted(node, pod)))
-}
-
 /// Converts cluster data that failed to load, or exceeds a size limit, into a hold for the node. Returns `Err` if the
 /// data can still be read.
 pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
@@ -119,8 +79,8 @@ pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeCl
 
 /// Returns a hold, with a remedy, if `do-not-disrupt`, a PDB or a local volume blocks the eviction of one of the node's
 /// Pods.
-fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
-    let Blocking { held, obstacle } = match blocking_pods(context, claim, drainer)? {
+fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let Blocking { held, obstacle } = match blocking_pods(context, claim)? {
         Ok(blocking) => blocking,
         Err(excess) => return Ok(Some(unchecked_node_hold(context, claim, BlockerKind::OverLimit, &excess))),
     };
@@ -167,15 +127,8 @@ pub(super) struct Blocking<'a> {
 }
 
 /// Returns the Pods that would block the node's drain, or the size limit that its Pods or PDBs exceed.
-pub(super) fn blocking_pods<'a>(
-    context: &PoolContext<'a>,
-    claim: &NodeClaim,
-    drainer: Drainer,
-) -> Result<Result<Blocking<'a>, String>, Missing> {
-    let not_evicted = match drainer {
-        Drainer::Karpenter => Vec::new(),
-        Drainer::Pass => rollouts::not_evicted(context, claim)?,
-    };
+pub(super) fn blocking_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Result<Blocking<'a>, String>, Missing> {
+    let not_evicted = rollouts::not_evicted(context, claim)?;
     let (pods, all) = (context.view.pods_of_claim(claim)?, &context.view.facts.budgets);
     if let Some(excess) = pods.excess() {
         return Ok(Err(excess.into()));
@@ -192,7 +145,7 @@ pub(super) fn blocking_pods<'a>(
     if claim.metadata.annotation(keys::AWAITING_JOBS).is_some() && held.iter().any(HeldPod::ends_by_itself) {
         held.retain(|held| held.ends_by_itself() || held.holds.iter().any(|hold| hold.cause != Cause::BudgetUsedUp));
     }
-    let obstacle = if drainer == Drainer::Pass { waiver::apply(context, &mut held)? } else { None };
+    let obstacle = waiver::apply(context, &mut held)?;
     Ok(Ok(Blocking { held, obstacle }))
 }
 
@@ -244,7 +197,7 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let stored = &context.records.pools[pool.name.as_str()];
     stored.anchors.iter().any(|anchor| anchor.state.is_some())
         || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
-        || stored.marks.claims.keys().any(has_drain_begun)
+        || stored.slow_drains.claims.keys().any(has_drain_begun)
 }
 
 /// Returns the PDBs that select the node's Pods. The Pods and PDBs must have been read already.

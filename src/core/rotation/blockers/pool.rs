@@ -1,12 +1,11 @@
 //! Collects the blockers that apply to a whole NodePool.
 
-use super::{canary, gates, marks, outages, overrides, pause, rollout_stop, unrecovered_workloads};
+use super::{canary, gates, outages, overrides, pause, rollout_stop, unrecovered_workloads};
 use crate::{
-    api::{budget, karpenter::NodeClaim, keys},
-    policy::ReplacementMethod,
+    api::{karpenter::NodeClaim, keys},
     rotation::{
         blocker::{Blocker, Blockers},
-        blocker_table::{Act, BlockerKind, Urgency},
+        blocker_table::{BlockerKind, Urgency},
         context::PoolContext,
         recovery,
         slots::surge,
@@ -23,7 +22,7 @@ pub(crate) fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result
     let mut paused = None;
     if let Some(policy) = context.policy {
         all.0 = gates::find_all(context, policy, &state);
-        paused = pause::find_blocker(context, &all, &state.marks)?;
+        paused = pause::find_blocker(context, &all)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
     let mut bad_nodes =
@@ -41,26 +40,15 @@ pub(crate) fn collect(context: &PoolContext<'_>, mut state: PoolState) -> Result
     let is_repair = context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_for_repair(context, claim));
     let is_in_failure_pause = context.pause(keys::LAST_FAILURE_AT, context.settings().failure_pause).is_some();
     if is_in_failure_pause && (is_repair || is_any_requested_since_failure(context)) {
-        // A failure in this pass has a second gate, which stays.
-        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.kind == BlockerKind::FailurePause).next());
+        of_each_node.0.extend(all.0.extract_if(.., |gate| gate.kind == BlockerKind::FailurePause));
     }
     all.0.extend(paused);
-    // Messages list these two before all other gates.
-    all.0.splice(..0, not_by_karpenter(context).into_iter().chain(bad_nodes));
-    all.0.extend(marks::ignored(context, &state.marks));
+    // Messages list these before all other gates.
+    all.0.splice(..0, bad_nodes);
     all.0.extend(
         state.drift_watch.is_endless.then(|| Blocker::new(BlockerKind::EndlessDrift, "the NodePool's replacement nodes also drift")),
     );
-    // This may require listing full Node objects, so it is only checked when it matters.
-    if all.allow(Act::GoByMarks) {
-        all.0.extend(marks::by_nodepool_budget(context, &state.marks)?);
-    } else if waits_for_drift(context) && all.allow(Act::OpenDrift) {
-        all.0.extend(marks::by_nodepool_budget(context, &state.marks)?.filter(|blocker| blocker.kind == BlockerKind::BudgetUsedUp));
-    }
-    if all.allow(Act::GoByMarks) {
-        all.0.extend(marks::window_closes(context));
-    } else if surge::do_finished_rotations_block_pool(context, &state.recovery) {
-        // With marks, a drain that is recovering occupies only its own slot.
+    if surge::do_finished_rotations_block_pool(context, &state.recovery) {
         all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }
     match outages::blocker(context, &state.recovery)? {
@@ -93,16 +81,4 @@ pub(crate) fn first_blocking<'a>(
 /// Whether a user has requested one of the NodePool's nodes since its last failure.
 fn is_any_requested_since_failure(context: &PoolContext<'_>) -> bool {
     context.claims.iter().any(|claim| !claim.metadata.is_deleting() && overrides::is_requested_since_failure(context, claim))
-}
-
-/// Whether drifted nodes are waiting for Karpenter under `driftInWindows`, so that a placeholder could take over.
-fn waits_for_drift(context: &PoolContext<'_>) -> bool {
-    let has_own_budget = context.pool.spec.replicas.is_none() && budget::has_ours(context.pool);
-    context.settings().drift_in_windows && has_own_budget && context.drifted().any(|claim| !claim.is_leaving())
-}
-
-/// Returns a blocker against marking nodes, unless the policy has `surge.by: Karpenter`.
-fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
-    let is_off = context.settings().by != ReplacementMethod::Karpenter;
-    is_off.then(|| Blocker::new(BlockerKind::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))
 }

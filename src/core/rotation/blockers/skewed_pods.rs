@@ -27,11 +27,6 @@ pub(super) fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Optio
     Ok(Some(Blocker { remedy: Some(remedy), pod: Some(pod_name(pod)), ..Blocker::new(BlockerKind::PodSkewed, detail) }))
 }
 
-/// Whether the node has such a Pod, even one that doesn't hold it. Karpenter refuses a mark then.
-pub(crate) fn is_any_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(!context.view.or_default_if_failed(find(context, claim))?.is_empty())
-}
-
 /// Returns the Pods that the scheduler would not place again, each with the counts that show it.
 fn find<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Pod, String)>, Missing> {
     let pods = context.view.or_default_if_failed(context.view.pods_of_claim(claim))?;

@@ -1,7 +1,5 @@
 //! Turns moved workloads that have not recovered into holds and gates. `recovery` tracks those workloads.
 
-use std::collections::BTreeMap;
-
 use super::availability;
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
@@ -9,7 +7,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         context::PoolContext,
-        recovery::{progress, time_to_act, workload_status::WorkloadStatus},
+        recovery::{progress, time_to_act},
         state::{Absence, Recovery, Stage},
     },
     view::Missing,
@@ -24,25 +22,6 @@ pub(crate) fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<
     let (absent, unavailable) = Missing::both(absent, unavailable)?;
     let hold = hold_for_worst(absent.iter());
     Ok(hold.into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
-}
-
-/// Returns, for each of these nodes in order, the first hold for a workload that has not recovered or isn't available
-/// yet. It doesn't list the Pods of each node.
-pub(crate) fn holds_of_all(context: &PoolContext<'_>, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
-    if context.settings().settle_timeout.is_zero() {
-        return Ok(vec![None; claims.len()]);
-    }
-    let (absent, unavailable) = Missing::both(progress::absent_in_all_pools(context, |_| true), availability::holds_by_node(context))?;
-    // Any node may run the last Ready Pods of a workload that can't be read.
-    if let Some(unread) = absent.iter().find(|absence| WorkloadStatus::read(context, &absence.workload).is_err()) {
-        return Ok(vec![Some(Blocker::new(BlockerKind::WorkloadLate, &unread.message)); claims.len()]);
-    }
-    let unavailable = BTreeMap::from_iter(unavailable);
-    let hold = |claim: &&NodeClaim| {
-        let served = absent.iter().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
-        hold_for_worst(served).or_else(|| unavailable.get(claim.node()?).cloned())
-    };
-    Ok(claims.iter().map(hold).collect())
 }
 
 /// Returns the unrecovered workloads of all NodePools that have a Ready Pod on this node.

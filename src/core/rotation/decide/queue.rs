@@ -61,7 +61,7 @@ pub(super) struct Queue {
 
 impl Place {
     pub(super) fn of(context: &PoolContext<'_>, is_selected: bool) -> Self {
-        let is_rotating = !context.anchors.is_empty() || context.marks.in_flight() > 0;
+        let is_rotating = !context.anchors.is_empty();
         Self {
             work: if is_rotating { Work::Rotations } else { Work::Watches },
             is_unselected: !is_selected,

@@ -4,7 +4,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::{
     api::{karpenter::NodeClaim, keys, time::Time},
-    stored::{anchors::Anchor, marks::Marks},
+    stored::{anchors::Anchor, slow_drains::SlowDrains},
     view::View,
 };
 
@@ -37,7 +37,7 @@ pub(crate) struct Flight {
 /// How far the replacement of a node has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// The node has had a rotation or a mark since this time. A pass can still undo that.
+    /// The node has had a rotation since this time. A pass can still undo that.
     Planned(Time),
     /// Karpenter is launching its replacement.
     Disrupted,
@@ -53,9 +53,9 @@ pub(crate) enum By {
     Others,
 }
 
-/// Returns the replacement state of each Node. `records` returns a NodePool's rotations by placeholder and its marks,
+/// Returns the replacement state of each Node. `records` returns a NodePool's anchors and slow drains,
 /// by NodePool name.
-pub(crate) fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Index {
+pub(crate) fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a SlowDrains)>) -> Index {
     let of_claim = |claim: &NodeClaim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))));
     let mut index = FxHashMap::with_capacity_and_hasher(view.claims.len(), FxBuildHasher);
     index.extend(view.claims.values().filter_map(|claim| of_claim(claim)));
@@ -64,14 +64,13 @@ pub(crate) fn collect<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [An
 
 /// Returns how far this NodeClaim's replacement has progressed and who started it, or `None` if it isn't being
 /// replaced.
-fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) -> Option<Flight> {
+fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &SlowDrains)>) -> Option<Flight> {
     let meta = &claim.metadata;
     let is_anchored = records.is_some_and(|(anchors, _)| anchors.iter().any(|anchor| anchor.claim == meta.name));
-    let mark = records.and_then(|(_, marks)| marks.claims.get(&meta.name));
+    let is_slow_drain = records.is_some_and(|(_, slow)| slow.claims.contains_key(&meta.name));
     let stage = match meta.deletion_timestamp {
         Some(deleted) => Stage::Deleted(deleted),
         None if claim.is_leaving() => Stage::Disrupted,
-        None if claim.is_marked() => Stage::Planned(mark.map_or(Time::MIN_UTC, |mark| mark.at)),
         // Its Pods stay for hours. When its Jobs have finished, it starts again, after the rotations in flight.
         None if claim.awaits_jobs() => return None,
         None if is_anchored => Stage::Planned(meta.stamp(keys::STARTED_AT).time().unwrap_or(Time::MAX_UTC)),
@@ -79,6 +78,6 @@ fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) 
     };
     let has_placeholder = || view.placeholders.values().any(|pod| pod.metadata.annotation(keys::SURGE_FOR) == Some(&meta.name));
     let has_replacement = || meta.is_deleting() || has_placeholder() || meta.annotation(keys::ROLLOUTS).is_some();
-    let is_rotation = claim.is_marked() || mark.is_some() || (is_anchored && has_replacement());
+    let is_rotation = is_slow_drain || (is_anchored && has_replacement());
     Some(Flight { stage, by: if is_rotation { By::Rotation } else { By::Others } })
 }

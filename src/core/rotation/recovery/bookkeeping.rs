@@ -122,12 +122,12 @@ pub(crate) fn record_before(
     context: &PoolContext<'_>,
     recovery: &Recovery,
     moved: &mut Encoded<Moved>,
-    claims: &[&NodeClaim],
+    claim: &NodeClaim,
     command: &mut Command,
 ) -> Result<(), Missing> {
     let mut counted = Moved::clone(moved);
     if *intent == Intent::AwaitJobs {
-        counted.awaiting_jobs.extend(claims.iter().map(|claim| claim.metadata.name.clone()));
+        counted.awaiting_jobs.insert(claim.metadata.name.clone());
         prepend_write(context, moved, counted, command);
         return Ok(());
     }
@@ -135,12 +135,11 @@ pub(crate) fn record_before(
         return Ok(());
     }
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
-    let mut unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
+    let mut unwatched = baseline::record_counts(context, &mut counted, claim, is_canary)?;
     unwatched.extend(counted.make_room());
-    if is_canary && intent.starts_drains() {
-        // The other Pods of a failing node are known to run on bad nodes, so they prove nothing.
-        let testing = Vec::from_iter(claims.iter().copied().filter(|claim| !failing_nodes::is_retried(context, claim)));
-        canary::start(context, &mut counted, &testing)?;
+    // The other Pods of a failing node are known to run on bad nodes, so they prove nothing.
+    if is_canary && intent.starts_drain() && !failing_nodes::is_retried(context, claim) {
+        canary::start(context, &mut counted, claim)?;
     }
     if counted.canary.run.is_some() {
         command.wait = std::mem::take(&mut command.wait).and(Wait::poll(context.horizon()));

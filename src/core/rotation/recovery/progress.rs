@@ -11,23 +11,16 @@ use super::{
     workload_status::REMEMBERED,
 };
 use crate::{
-    api::{
-        budget,
-        time::{Time, later},
-    },
+    api::time::{Time, later},
     candidates::soonest,
     pods::workload::Workload,
     rotation::{
         context::PoolContext,
         drain,
-        state::{Absence, Change, Recovery, Stage, Transition},
+        state::{Absence, Recovery},
     },
     stored::{
-        canary::{
-            Scope,
-            Verdict::{Halted, Retrying},
-        },
-        marks::{Marks, Phase},
+        canary::Verdict::{Halted, Retrying},
         moved::{Drained, Earlier, Moved},
         watch::{Health, Watch},
     },
@@ -35,20 +28,19 @@ use crate::{
 };
 
 /// Returns the NodePool's recovery state: the updated record of drains, the workloads that have not recovered, and the
-/// state of the canary.
-pub(crate) fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
+/// state of the canary. `has_just_succeeded` says that a slow drain has finished since the last pass.
+pub(crate) fn observe(context: &PoolContext<'_>, has_just_succeeded: bool) -> Result<Recovery, Missing> {
     if context.settings().settle_timeout.is_zero() {
-        return Ok(Recovery { canary: canary::without_checks(context, transitions), ..Recovery::default() });
+        return Ok(Recovery { canary: canary::without_checks(context, has_just_succeeded), ..Recovery::default() });
     }
-    let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
-    recovery.moved = record_with_new_counts(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
+    let mut recovery = Recovery { canary: canary::stored(context), moved: Moved::clone(&context.stored.moved), ..Recovery::default() };
     let watches = std::mem::take(&mut recovery.moved.watches).into_iter().map(|watch| {
-        let watch = with_end(context, marks, watch);
+        let watch = with_end(context, watch);
         Ok((Missing::all(watch.workloads.iter().map(|moved| verdict::of(context, &watch, moved)))?, watch))
     });
     let drains = std::mem::take(&mut recovery.moved.drains).into_iter().map(|(claim, drained)| {
-        let entry = with_end(context, marks, drained.watch(&claim));
-        Ok((verdicts_of_drain(context, marks, &entry)?, entry, drained))
+        let entry = with_end(context, drained.watch(&claim));
+        Ok((verdicts_of_drain(context, &entry)?, entry, drained))
     });
     let (watches, drains) = Missing::both(Missing::all(watches), Missing::all(drains))?;
     watches.into_iter().for_each(|(verdicts, watch)| update_watch(context, &watch, verdicts, &mut recovery));
@@ -59,7 +51,7 @@ pub(crate) fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[T
     forget_old_counts(context, &mut recovery);
     recovery.unwatched.extend(recovery.moved.make_room());
     recovery.next_look = recovery.moved.watches.iter().map(|watch| next_look(context, watch)).fold(recovery.next_look, soonest);
-    canary::advance(context, marks, transitions, &mut recovery)?;
+    canary::advance(context, &mut recovery)?;
     recovery.canary.failing = failing_nodes::find(context, &recovery);
     recovery.moved.canary = recovery.canary.clone();
     Ok(recovery)
@@ -74,11 +66,11 @@ pub(crate) fn observe_partly(context: &PoolContext<'_>) -> Recovery {
         Vec::from_iter(entry.workloads.iter().map(verdict))
     };
     for watch in std::mem::take(&mut recovery.moved.watches) {
-        let watch = with_end(context, context.marks, watch);
+        let watch = with_end(context, watch);
         update_watch(context, &watch, verdicts(&watch), &mut recovery);
     }
     for (claim, drained) in Vec::from_iter(recovery.moved.drains.extract_if(.., |claim, _| context.view.has_drain_begun(claim))) {
-        let entry = with_end(context, context.marks, drained.watch(&claim));
+        let entry = with_end(context, drained.watch(&claim));
         let verdicts = verdicts(&entry).into_iter().map(Some).collect();
         update_drain(context, entry, drained, verdicts, &mut recovery);
     }
@@ -89,7 +81,7 @@ pub(crate) fn observe_partly(context: &PoolContext<'_>) -> Recovery {
 
 /// Returns the recovery state for a command, from the facts that its decision has read.
 pub(crate) fn observe_again(context: &PoolContext<'_>) -> Recovery {
-    observe(context, context.marks, &[]).unwrap_or_else(|_| observe_partly(context))
+    observe(context, false).unwrap_or_else(|_| observe_partly(context))
 }
 
 /// Returns the wanted workloads that lack Pods or are broken after a drain in any NodePool. It reads no others, so that
@@ -115,48 +107,10 @@ fn broken_by_siblings(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing
     Ok(Missing::all(verdicts)?.into_iter().filter_map(|verdict| verdict.absence).collect())
 }
 
-/// Returns the record of moved workloads with Ready Pod counts for the replacements that Karpenter has just begun.
-fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
-    let mut moved = Moved::clone(&context.stored.moved);
-
-    // Count again: Pods can arrive and become Ready on a node while its replacement is launching.
-    let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
-    let begun = begun.filter_map(|(name, _)| context.claim(name));
-    // Karpenter proceeds regardless, so a count that can't be read must not block the pass's other writes.
-    context.view.or_default_if_failed(baseline::record_counts(context, &mut moved, begun, is_canary))?;
-
-    let started = transitions.iter().filter(|transition| transition.change == Change::Started);
-    // Karpenter can evict the Pods between two reads of the pass that first sees the launch.
-    let were_launching = context.marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
-    let names = started.map(|transition| &transition.claim).chain(were_launching.map(|(name, _)| name));
-    let drained = names.map(String::as_str).filter(|name| context.view.has_drain_begun(name));
-    let mut unseen = BTreeSet::from_iter(drained.filter(|name| !moved.has_workloads_of(name)));
-    unseen.extend(gone_during_missed_passes(context));
-    for name in unseen {
-        context.view.or_default_if_failed(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
-    }
-    Ok(moved)
-}
-
-/// Returns the drifted and marked NodeClaims under `driftInWindows` that disappeared while no pass ran. Karpenter's Events
-/// may have expired, so each counts as drained. It also stands for nodes that drifted and were replaced meanwhile.
-fn gone_during_missed_passes<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
-    if !context.settings().drift_in_windows || !context.missed_passes_since().is_some_and(|last| may_have_drained_after(context, last)) {
-        return Vec::new();
-    }
-    let left_to_karpenter = context.marks.claims.iter().filter(|(_, mark)| !mark.is_by_placeholder());
-    left_to_karpenter.map(|(name, _)| name.as_str()).filter(|name| !context.view.claims.contains_key(*name)).collect()
-}
-
-/// Whether Karpenter could take a drifted node after the pass at this time: its budgets allowed that, or a window was open.
-fn may_have_drained_after(context: &PoolContext<'_>, last_pass: Time) -> bool {
-    budget::allowed(budget::all(context.pool), context.size.max(1), last_pass) > 0 || context.schedule.open_at(last_pass).is_some()
-}
-
 /// Returns the entry with the time at which a pass first found its NodeClaim gone, or its rotation canceled.
-fn with_end(context: &PoolContext<'_>, marks: &Marks, mut entry: Watch) -> Watch {
+fn with_end(context: &PoolContext<'_>, mut entry: Watch) -> Watch {
     let now = context.now.trunc_subsecs(0);
-    let is_in_flight = context.replacing().any(|claim| claim.metadata.name == entry.claim) || marks.has_in_flight(&entry.claim);
+    let is_in_flight = context.replacing().any(|claim| claim.metadata.name == entry.claim);
     if context.view.claims.get(&entry.claim).is_none_or(|old| !old.metadata.is_deleting() && !is_in_flight) {
         entry.ended.get_or_insert(now);
     }
@@ -169,10 +123,9 @@ fn with_end(context: &PoolContext<'_>, marks: &Marks, mut entry: Watch) -> Watch
 
 /// Returns the verdict on each workload of a drain's entry, or `None` for one that is still on the node. Before the
 /// drain, a rollout or another tool can move Pods off the cordoned node.
-fn verdicts_of_drain(context: &PoolContext<'_>, marks: &Marks, entry: &Watch) -> Result<Vec<Option<Verdict>>, Missing> {
+fn verdicts_of_drain(context: &PoolContext<'_>, entry: &Watch) -> Result<Vec<Option<Verdict>>, Missing> {
     let staying = match context.view.claims.get(&entry.claim).filter(|old| !old.metadata.is_deleting()) {
         None => Some(Default::default()),
-        Some(_) if marks.has_in_flight(&entry.claim) => None,
         // The entry of a canceled rotation ends now. If its Pods can't be read, any of them may have left.
         Some(old) if entry.ended.is_some() => Some(context.view.or_default_if_failed(context.view.pods_of_claim(old))?),
         Some(old) => context.view.or_default_if_failed(context.view.pods_of_claim(old).map(Some))?,
@@ -248,8 +201,6 @@ fn keep_slots(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
         let is_latest = alike.all(|other| !is_draining(other) && (other.since, &other.claim) <= (absence.since, &absence.claim));
         if is_latest && !context.view.claims.contains_key(&absence.claim) {
             recovery.settling.insert(absence.claim.clone(), absence.clone());
-        } else if deleted(absence).is_some() && absence.stage == Stage::Late {
-            recovery.late.insert(absence.claim.clone());
         }
     }
     Ok(())

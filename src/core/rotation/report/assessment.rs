@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use crate::{
     api::{keys, state::State, time::Time},
     candidates::{Bucket, Census},
-    policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, Shown},
@@ -20,9 +19,9 @@ use crate::{
 
 /// Builds the NodePool's [`Assessment`], the report that commands and metrics show. The caller fills in the census, the
 /// findings, and the counts of drifted and held nodes.
-pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Command], marked: Vec<InFlight>, drift: Drift) -> Assessment {
+pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Command], slow_drains: Vec<InFlight>) -> Assessment {
     let with_gate = |flight: &InFlight| InFlight { gate: gate_of(context, state, flight), ..flight.clone() };
-    let (anchored, marked) = (Vec::from_iter(state.anchored.iter().map(with_gate)), Vec::from_iter(marked.iter().map(with_gate)));
+    let anchored = state.anchored.iter().map(with_gate);
     let problems = super::problems::undescribed(context, &state.unsolved);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
         waiting_for: command.waiting_for.clone(),
@@ -31,7 +30,7 @@ pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Com
         drain: command.drain,
         ..flight
     };
-    let in_flight = Vec::from_iter(anchored.into_iter().zip(running).map(describe));
+    let in_flight = Vec::from_iter(anchored.zip(running).map(describe));
     let limited = |nodes| context.derivation.limited_to(nodes, context.settings(), context.schedule);
     let [down_by_force, down_for_now] = without_ready_pods(context, &state.recovery);
     Assessment {
@@ -44,9 +43,9 @@ pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Com
         window: state.window,
         next_window: state.next_window,
         freeze_until: context.pool.metadata.stamp(keys::FREEZE).time(),
-        drain: in_flight.iter().chain(&marked).map(|flight| flight.drain).max().unwrap_or_default(),
+        drain: in_flight.iter().chain(&slow_drains).map(|flight| flight.drain).max().unwrap_or_default(),
         in_flight,
-        marked,
+        slow_drains,
         not_back: state.recovery.overdue().count(),
         down: state.recovery.overdue().filter(|absence| absence.is_down).count(),
         are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
@@ -60,9 +59,8 @@ pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Com
             .collect(),
         down_by_force,
         down_for_now,
-        is_mark_ignored: state.marks.ignored_at.is_some(),
         problems,
-        drift,
+        drift: drift_state(context, state),
         oldest_age: context.census.as_ref().and_then(|census| census.oldest).map(|created| context.now - created),
         totals: context.stored.totals.clone().unwrap_or_default(),
         ..Assessment::default()
@@ -72,12 +70,15 @@ pub(crate) fn build(context: &PoolContext<'_>, state: &PoolState, running: &[Com
 /// Returns the gate that keeps a rotation in flight from beginning its drain.
 fn gate_of(context: &PoolContext<'_>, state: &PoolState, flight: &InFlight) -> Option<Blocker> {
     let claim = context.claim(&flight.claim).filter(|claim| !claim.is_leaving() && flight.state != State::Draining)?;
-    match flight.by {
-        ReplacementMethod::Placeholder => {
-            let gates = state.stopping(Act::Drain).filter(|blocker| blocker.kind.row().shown == Shown::Gate);
-            pool::first_blocking(context, claim, gates).ok()?.cloned()
-        }
-        ReplacementMethod::Karpenter => state.blockers.against_marks().cloned(),
+    let gates = state.stopping(Act::Drain).filter(|blocker| blocker.kind.row().shown == Shown::Gate);
+    pool::first_blocking(context, claim, gates).ok()?.cloned()
+}
+
+fn drift_state(context: &PoolContext<'_>, state: &PoolState) -> Drift {
+    match context.settings().replace_drifted {
+        _ if state.drift_watch.is_endless => Drift::Endless,
+        true => Drift::ByPlaceholder,
+        false => Drift::Off,
     }
 }
 

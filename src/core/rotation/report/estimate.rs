@@ -18,14 +18,11 @@ use crate::{
         time::{Time, later},
     },
     candidates::{Candidate, Rules, is_opted_out},
-    policy::{
-        ReplacementMethod,
-        drift::{self, keeps_node},
-    },
+    policy::drift::{self, keeps_node},
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        blockers::{overrides, pods, replacement, rollout_stop},
+        blockers::{overrides, replacement, rollout_stop},
         context::{Config, PoolContext, Schedules},
         deadline::last_chance,
         records::Records,
@@ -258,15 +255,11 @@ impl Basis<'_> {
 /// windows.
 pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds: &HeldNodes) -> Estimate {
     let mut settings = context.settings().clone();
-    if !matches!(assessment.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
-        settings.drift_in_windows = false;
-        settings.replace_drifted = false;
-    }
+    settings.replace_drifted &= assessment.drift == Drift::ByPlaceholder;
     let rules = Rules::new(context.pool, &settings, context.schedule, context.config.cadence, context.now)
         .with_repairs(&context.stored.moved.canary);
     let upcoming = if context.policy.is_some() { rules.upcoming(context.claims) } else { Vec::new() };
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
-    let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
     let halt_end = if assessment.are_nodes_bad { repair::end(context, &progress::observe_again(context)) } else { None };
     let gate = open_ended_gate(context, assessment, halt_end);
     let is_stuck = assessment.gates.iter().any(|gate| gate.kind == BlockerKind::StuckDrains);
@@ -281,24 +274,16 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
     let mut nodes = Vec::new();
     for (index, claim) in context.claims.iter().enumerate() {
         let candidate = upcoming.remove(&claim.metadata.name);
-        let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
-        let stops_only_placeholders = |gate: &Blocker| match gate.kind {
-            BlockerKind::Headroom => pods::may_drift_to_other_pools(context, claim),
-            kind => matches!(kind, BlockerKind::StaticPool | BlockerKind::StuckDrains),
-        };
-        let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
-        let gate = gate.filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
+        let gate = gate.as_ref().filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
         queue.extend(candidate.filter(|_| falls_back || gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
-            let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
-            let from = earliest_start(context, claim, &node)?.max(slot_is_free);
+            let from = earliest_start(context, claim, &node)?.max(slot_is_free?);
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
             let from = stop_of(claim).and_then(|stop| stop.until).into_iter().fold(from, Time::max);
             Some(Queued::new(context, assessment, (index, &node), claim, candidate, from))
         }));
         nodes.push(node);
     }
-    let settings = if has_drift { settings.for_drift(context.size) } else { settings };
     let derivation = Derivation::of_pool(&settings, context.schedule, context.pool, context.size, context.config.cadence);
     let limit = assessment.derivation.filter(|current| current.is_pace_limited).and_then(|current| usize::try_from(current.at_once).ok());
     let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
@@ -367,9 +352,6 @@ fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end:
         .filter(|gate| gate.kind != BlockerKind::NewNodesBad || halt_end.is_none())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
         .cloned();
-    if context.settings().by == ReplacementMethod::Karpenter {
-        return closed;
-    }
     // Passes find this gate only while a window is open. A node whose Pods were not read is no spare one.
     let has_room = || context.taken_slots() > 0 || replacement::has_spare_node(context) == Ok(true);
     let is_full = || context.destination.full().filter(|_| !has_room());
@@ -402,9 +384,8 @@ fn estimate_without_rotation(
     let spares_jobs = held.as_ref().is_some_and(|held| held.last_resort.spares_jobs_until().is_some());
     let is_stopped = |flight: &InFlight| flight.gate.is_some() || repair.is_some() || (held.is_some() && context.is_anchored(name));
     let is_leaving = flight.is_some_and(|flight| !flight.awaits_jobs && !is_stopped(flight)) || claim.is_leaving();
-    let is_drift_free = !context.settings().drift_in_windows || assessment.drift == Drift::NotHeld;
     let is_stopped_by_budget = drift::is_stopped(context.pool);
-    let drifts = claim.drifted_at().is_some() && is_drift_free && !is_stopped_by_budget && !is_protected && held.is_none();
+    let drifts = claim.drifted_at().is_some() && !is_stopped_by_budget && !is_protected && held.is_none();
     let is_kept = candidate.is_none() && claim.drifted_at().is_some() && keeps_node(context.pool, context.settings(), claim);
     let obstacle = match held {
         _ if is_leaving || drifts => None,
@@ -455,9 +436,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
         }
         Some(_) => return None,
     };
-    let is_left_to_karpenter = due == Due::Drift && context.settings().drift_in_windows;
     match held.last_resort {
-        resort if is_left_to_karpenter && resort.forced_after().is_some() => Some(from),
         LastResort::AfterJobs(None) | LastResort::OnlyBeforeExpiration => Some(from.max(last_chance(context, claim)?)),
         LastResort::AfterJobs(Some(until)) => Some(from.max(until)),
         resort if due == Due::Asked && resort.can_drain() => Some(from),

@@ -60,8 +60,8 @@ fn invalid_annotations(context: &PoolContext<'_>) -> Vec<Notice> {
     if Anchor::further(pool).is_none() {
         broken.push((pool, keys::FURTHER_ROTATIONS, "these rotations are rolled back, or finish draining without being counted"));
     }
-    if context.stored.marks.is_broken() {
-        broken.push((pool, keys::MARKS, "all marks are removed"));
+    if context.stored.slow_drains.is_broken() {
+        broken.push((pool, keys::MARKS, "its slow drains finish without being counted"));
     }
     if context.stored.moved.is_broken() {
         broken.push((pool, keys::MOVED, "rotations don't wait for the workloads of earlier drains to recover"));

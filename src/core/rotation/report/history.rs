@@ -124,7 +124,7 @@ pub fn count_held(context: &PoolContext<'_>, history: &History) -> usize {
 /// Adds each newly closed window to the history with its outcomes, and returns the last one added. A window is not
 /// added while its rotations may still finish.
 fn close_windows(context: &PoolContext<'_>, state: &PoolState, history: &mut History) -> Option<Occurrence> {
-    let is_rotating = !context.anchors.is_empty() || context.marks.in_flight() > 0;
+    let is_rotating = !context.anchors.is_empty();
     let mut last = None;
     for window in closed_since(context, history.since) {
         if is_rotating && state.window.is_none() && context.now < later(window.end, context.derivation.t_rot) {

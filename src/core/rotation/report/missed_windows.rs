@@ -20,7 +20,7 @@ use crate::{
 /// during a rotation, if the schedule is always open, or if there is nothing to record.
 pub(crate) fn plan_write(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
     let Some((policy, census)) = context.policy.zip(context.census.as_ref()) else { return Ok(None) };
-    if context.schedule.always_open || !context.anchors.is_empty() || context.marks.in_flight() > 0 {
+    if context.schedule.always_open || !context.anchors.is_empty() {
         return Ok(None);
     }
     let meta = &context.pool.metadata;

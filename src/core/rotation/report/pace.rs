@@ -36,7 +36,6 @@ pub(crate) fn correct_findings(
     };
     let mut limited = policy.clone();
     limited.settings.max_surge = Nodes::Count(u32::try_from(nodes).unwrap_or(1));
-    limited.settings.at_once = limited.settings.max_surge;
     let derivation = context.derivation.limited_to(nodes, &limited.settings, context.schedule);
     let rules = Rules::new(context.pool, &limited.settings, context.schedule, context.config.cadence, context.now);
     let corrected = rules.findings(&limited, &derivation, population, &context.view.all_pools(), &context.view.policies);

@@ -12,7 +12,7 @@ use crate::{
         meta::Meta,
         time::{Time, duration_in_words, later},
     },
-    policy::drift::is_forbidden,
+    policy::drift::is_stopped,
     rotation::{
         blocker::Blocker,
         context::PoolContext,
@@ -44,7 +44,7 @@ pub fn of_step<'a>(pool: &NodePool, step: &'a Step, now: Time) -> Vec<Problem<'a
     let mut add = |kind: Kind, message| problems.push(Problem::Other(kind, message));
     if !governed {
         let was_governed = [keys::HISTORY, keys::TOTALS].iter().any(|key| pool.metadata.annotation(key).is_some());
-        if was_governed && is_forbidden(pool) {
+        if was_governed && is_stopped(pool) {
             let remedy = "Restore its RotationPolicy, or remove that budget";
             add(Kind::Ungoverned, format!("the NodePool has no policy anymore, but a disruption budget still blocks its drift. {remedy}."));
         }
@@ -62,6 +62,9 @@ pub fn of_step<'a>(pool: &NodePool, step: &'a Step, now: Time) -> Vec<Problem<'a
     }
     for finding in findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing) {
         add(Kind::DriftBudgetMissing, format!("the disruption budget for drift is missing: {}", finding.message));
+    }
+    for finding in findings.iter().filter(|finding| finding.code == Code::UpgradeIncomplete) {
+        add(Kind::UpgradeIncomplete, format!("the upgrade is incomplete, because {}", finding.message));
     }
     if let Some(length) = postponement::length(&pool.metadata, now).filter(|length| *length >= postponement::TOO_LONG) {
         let length = duration_in_words(length);
@@ -121,7 +124,8 @@ fn reasons_in(unsolved: &Unsolved) -> impl Iterator<Item = Kind> {
 
 /// Whether an Event is a problem by itself. That of a finding lacks the context for `status`.
 fn is_problem(event: &Notice) -> bool {
-    !event.is_settling() && Kind::of(event).is_some_and(|kind| kind.needs_action() && kind != Kind::DriftBudgetMissing)
+    !event.is_settling()
+        && Kind::of(event).is_some_and(|kind| kind.needs_action() && !matches!(kind, Kind::DriftBudgetMissing | Kind::UpgradeIncomplete))
 }
 
 /// Whether an Event already reports this gate as a problem.

@@ -10,7 +10,6 @@ use crate::{
         safe_text::{NAMED, list_first},
         state::{State, retry_count},
     },
-    policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
         blocker_table::BlockerKind,
@@ -28,8 +27,7 @@ use crate::{
 };
 
 const ALLOW_WRITE: &str = "Change the admission policy, webhook, quota or RBAC role to allow that write (docs/runbook.md#refused-writes)";
-const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodePool. If no allowed type fits all Pods of the node, you can also \
-    set surge.by: Karpenter, which launches several nodes (docs/by-karpenter.md)";
+const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodePool, so that one node can hold all its Pods";
 const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). noderotation keeps retrying";
 
 /// Why a node can't be replaced, and what a user must do about it.
@@ -78,7 +76,7 @@ pub(super) fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim)
     let is_pool_busy = context.taken_slots() > 0 || context.claims.iter().any(|claim| claim.is_leaving());
     let (destination, is_due) = (&context.destination, context.is_due(&claim.metadata.name));
     let needs_sibling = || destination.siblings().next().is_some() && destination.full_in(destination.pool).is_some();
-    if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !(is_due || needs_sibling()) {
+    if is_pool_busy || !(is_due || needs_sibling()) {
         return Ok(None);
     }
     // Pods that are over a limit are reported as holds.

@@ -5,7 +5,6 @@ use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
     api::{
-        budget,
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -16,19 +15,19 @@ use crate::{
     },
     candidates::is_opted_out,
     headroom::headroom,
-    policy::drift::{is_forbidden, keeps_node, remedy},
+    policy::drift::{is_stopped, keeps_node, remedy},
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Ends},
-        blockers::{Holds, policy::unclear_policy_blocker},
+        blockers::Holds,
         context::PoolContext,
         notice::Notice,
         state::PoolState,
         step::{Bookkeeping, Planned},
     },
-    schedule::allowance::allowance,
+    schedule::allowance::blocking_a_window,
     stored::drift::DriftProgress,
-    view::{BLOCKED, Missing},
+    view::Missing,
 };
 
 /// The maximum number of nodes that get their own Event. Each costs a pass a few requests.
@@ -54,7 +53,8 @@ pub(crate) fn watch(context: &PoolContext<'_>, state: &PoolState, deferred: &mut
     let mut next = Stalled { drifted: drifted.len(), ..Stalled::default() };
     drifted.retain(|(_, claim)| !keeps_node(context.pool, context.settings(), claim));
     let from = context.pool.metadata.annotation(keys::DRIFT_PROGRESS);
-    let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| DriftProgress::updated(context, from, drifted.len()));
+    let progress =
+        (context.settings().replace_drifted && !drifted.is_empty()).then(|| DriftProgress::updated(context, from, drifted.len()));
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());
     next.bookkeeping.writes.extend(Planned::note(context.pool, keys::DRIFT_PROGRESS, to));
     if drifted.is_empty() {
@@ -111,7 +111,7 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
         (None, None) => days_ago,
     };
     // Nothing records the progress of drift that Karpenter handles alone, and it can take longer than a short window.
-    if context.settings().holds_drift() { start } else { start.min(days_ago) }
+    if context.settings().replace_drifted { start } else { start.min(days_ago) }
 }
 
 /// Whether the node is being rotated, or only waits for its Jobs. That is expected to outlast its first window.
@@ -145,7 +145,7 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     }
     // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
     if !context.settings().replace_drifted {
-        let event_message = context.view.claim_events(BLOCKED).map(|event_message| event_message.get(&claim.metadata.uid));
+        let event_message = context.view.blocked_claims().map(|event_message| event_message.get(&claim.metadata.uid));
         if let Some(event_message) = context.view.or_default_if_failed(event_message)? {
             return Ok(format!("Karpenter reports: {event_message}"));
         }
@@ -160,25 +160,15 @@ fn cause_in_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String>
     if state.drift_watch.is_endless {
         return Some("replacement nodes also drift (see the EndlessDrift Event)".into());
     }
-    let forbids = allowance(context.schedule, context.pool, context.size).filter(|allowance| allowance.nodes == 0);
-    if let Some(forbids) = forbids.filter(|_| !settings.replace_drifted) {
-        let remedy = remedy(context.pool, settings).filter(|_| is_forbidden(context.pool)).unwrap_or("change it".into());
-        return Some(format!("the NodePool disruption budget {} blocks drift; {remedy}", one_line(&forbids.entry.to_string())));
-    }
-    let has_own_budget = budget::has_ours(context.pool);
-    if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_own_budget) {
-        return Some(obstacle.to_string());
-    }
-    unclear_policy_blocker(context).filter(|_| has_own_budget).map(|blocker| blocker.detail)
+    let entry = (!settings.replace_drifted).then(|| blocking_a_window(context.schedule, context.pool))??;
+    let remedy = remedy(context.pool, settings).filter(|_| is_stopped(context.pool)).unwrap_or("change it".into());
+    Some(format!("the NodePool disruption budget {} blocks drift; {remedy}", one_line(&entry.to_string())))
 }
 
 /// Returns the first gate that keeps drifted nodes from being replaced, other than routine ones like a closed window.
 fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Option<&'a Blocker> {
-    let has_own_budget = budget::has_ours(context.pool);
-    let stops = |gate: &&Blocker| {
-        let stops_replacement = context.settings().replace_drifted || (has_own_budget && gate.stops(Act::OpenDrift));
-        gate.stops(Act::Launch) || (stops_replacement && gate.kind.row().ends != Ends::Routinely)
-    };
+    let is_replacing = context.settings().replace_drifted;
+    let stops = |gate: &&Blocker| gate.stops(Act::Launch) || (is_replacing && gate.kind.row().ends != Ends::Routinely);
     state.blockers.gates().find(stops)
 }
 

@@ -8,21 +8,9 @@ use crate::{
         context::PoolContext,
         surge::{pod::placeholder_of, size::pools_for},
     },
-    stored::marks::{Mark, Marks, Phase},
 };
 
-/// Returns the headroom in `spec.limits` that remains once each marked node has its replacement node.
-pub(crate) fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
-    let mut spare = context.destination.spare();
-    // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
-    let was_waiting = |name: &String| context.marks.claims.get(name).is_some_and(|mark| mark.phase == Phase::Marked);
-    let has_just_begun = |name: &String, mark: &Mark| matches!(mark.phase, Phase::Launching(_)) && was_waiting(name);
-    let waiting = marks.claims.iter().filter(|(name, mark)| mark.phase == Phase::Marked || has_just_begun(name, mark));
-    waiting.filter_map(|(name, _)| context.claim(name)).for_each(|claim| spare.take(claim));
-    spare
-}
-
-/// Returns the headroom in `spec.limits` that remains once each placeholder and each marked node has its new node.
+/// Returns the headroom in `spec.limits` that remains once each placeholder has its new node.
 /// Karpenter alone would not enforce this, because it counts the nodes of one batch only once.
 pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let has_host = |claim: &NodeClaim| {
@@ -33,7 +21,7 @@ pub(crate) fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
     let new = context.destination.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
     let mut starting = Vec::from_iter(new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()));
-    let mut spare = headroom_after_marks(context, context.marks);
+    let mut spare = context.destination.spare();
     for claim in waiting {
         let pools = pools_for(context, claim);
         match starting.iter().position(|new| pools.iter().any(|pool| new.pool() == Some(&pool.metadata.name))) {

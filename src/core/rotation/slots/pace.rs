@@ -50,7 +50,7 @@ fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<PaceLim
         spare.take(model);
         fits
     });
-    let nodes = fitting.count() + context.taken_slots() + context.marks.in_flight();
+    let nodes = fitting.count() + context.taken_slots();
     (nodes > 0).then(|| PaceLimit { nodes, cause: "the headroom in spec.limits of the NodePool".into() })
 }
 

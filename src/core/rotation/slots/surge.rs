@@ -1,4 +1,4 @@
-//! Counts the slots of `maxSurge`. A rotation by placeholder occupies its slot until its Pods have recovered and its
+//! Counts the slots of `maxSurge`. A rotation occupies its slot until its Pods have recovered and its
 //! cooldown is over.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,11 +32,6 @@ pub(crate) fn free_slots(context: &PoolContext<'_>, state: &PoolState) -> usize 
     let orphaned = drain::in_slots(context).filter(|claim| !context.is_anchored(&claim.metadata.name)).count();
     let free = context.max_surge().saturating_sub(context.taken_slots() + orphaned + resting);
     free.min(canary::placeholder_limit(context, state)).min(MOST.saturating_sub(context.anchors.len()))
-}
-
-/// Counts the rotations by placeholder in flight, except those with a stuck drain.
-pub(crate) fn count_advancing(context: &PoolContext<'_>) -> usize {
-    context.taken_slots() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }
 
 /// Whether cooldowns and recovering workloads block the whole NodePool, because it has only one usable slot or they

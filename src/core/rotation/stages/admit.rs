@@ -1,5 +1,4 @@
-//! Applies the limits of the whole cluster, as the last stage. It only drops starts, and openings of the NodePool
-//! disruption budget for drift.
+//! Applies the limits of the whole cluster, as the last stage. It only drops starts.
 
 use std::collections::BTreeMap;
 
@@ -21,37 +20,21 @@ use crate::{
 /// The step of each NodePool, by name, with the intent of its start.
 type Steps = BTreeMap<String, (Step, Intent)>;
 
-/// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.
+/// Removes the starts from `steps` that the limits of the whole cluster don't allow.
 pub(crate) fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
     enforce_shared_pdbs(steps);
-    enforce_max_in_flight(steps, now, config, in_flight);
+    enforce_max_in_flight(steps, config, in_flight);
 }
 
-/// Enforces `--max-in-flight`: the free slots go to the most urgent starts, and the rest to drift, which has no
-/// deadline.
-fn enforce_max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize) {
+/// Enforces `--max-in-flight`: the free slots go to the most urgent starts.
+fn enforce_max_in_flight(steps: &mut Steps, config: &Config, in_flight: usize) {
     let Some(max) = config.max_in_flight else { return };
-    let mut free = max.saturating_sub(in_flight);
-    let mut take = |slots: usize| free.checked_sub(slots).map(|rest| free = rest).is_some();
-    let mut steps = by_urgency(steps);
-    for step in &mut steps {
-        if let Some(Start { candidate, slots, .. }) = &step.start
-            && !take(*slots)
-        {
-            let claim = &candidate.claim;
-            let detail =
-                format!("{}: more urgent nodes in other NodePools take the remaining slots before {claim}", describe_max_in_flight(max));
-            drop_start(step, Blocker::new(BlockerKind::MaxInFlight, detail));
-        }
-    }
-    // NodePools take turns. One whose drifted nodes can't be replaced would otherwise keep the slot from all others.
-    steps.retain(|step| step.opening.is_some());
-    let pass = usize::try_from(now.timestamp() / config.cadence.num_seconds().max(1)).unwrap_or_default();
-    let first = pass % steps.len().max(1);
-    steps.rotate_left(first);
-    for step in steps {
-        step.opening.take_if(|opening| !take(opening.slots));
+    for step in by_urgency(steps).into_iter().filter(|step| step.start.is_some()).skip(max.saturating_sub(in_flight)) {
+        let Some(Start { candidate, .. }) = &step.start else { continue };
+        let limit = describe_max_in_flight(max);
+        let detail = format!("{limit}: more urgent nodes in other NodePools take the remaining slots before {}", candidate.claim);
+        drop_start(step, Blocker::new(BlockerKind::MaxInFlight, detail));
     }
 }
 

@@ -1,5 +1,5 @@
 //! Plans the step of a NodePool whose rotations or watched workloads the pass could not read within its limits. It takes
-//! the place of `plan`, and only stops Karpenter and stores the verdicts that are known. After a failed read, such a step
+//! the place of `plan`, and only stores the verdicts that are known. After a failed read, such a step
 //! also rolls back the attempts that have timed out or were aborted.
 
 use chrono::TimeDelta;
@@ -9,16 +9,17 @@ use crate::{
     rotation::{
         blockers::{canary::halt_gate, gates},
         context::PoolContext,
-        methods::{drift, karpenter, placeholder},
-        postponement,
+        placeholder, postponement,
         recovery::{self, progress},
         report::{assessment, events, history, stalled_drift},
-        slots::cluster::DriftBudget,
-        state::PoolState,
-        step::{Action, Assessment, Command, Intent, Step, Wait},
+        slow_drains,
+        state::{PoolState, SlowDrainProgress},
+        step::{Action, Assessment, Command, InFlight, Intent, Step, Wait},
     },
     view::Missing,
 };
+
+const UNCHECKED: &str = "it was not checked";
 
 /// Returns the step of a NodePool that can't be followed because of this limit. It makes the pass fail.
 pub(crate) fn plan(context: PoolContext<'_>, limit: &str) -> Plan {
@@ -41,24 +42,19 @@ pub(in crate::rotation) fn roll_back(context: PoolContext<'_>, why: &str) -> Res
 }
 
 fn unchecked() -> Command {
-    Command::new(Action::Undecided, "").waiting("it was not checked".into())
+    Command::new(Action::Undecided, "").waiting(UNCHECKED.into())
 }
 
 fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postponed_for: Option<TimeDelta>) -> Plan {
-    let mut state =
-        PoolState { marks: context.marks.clone(), recovery: progress::observe_partly(&context), ..observe::from_lists(&context) };
+    let slow_drains = SlowDrainProgress { draining: context.slow_drains.claims.clone(), finished: Vec::new() };
+    let mut state = PoolState { slow_drains, recovery: progress::observe_partly(&context), ..observe::from_lists(&context) };
     state.unsolved = context.records.unsolved_of(context.pool).clone();
     state.blockers.0 = context.policy.map(|policy| gates::find_all(&context, policy, &state)).unwrap_or_default();
     state.blockers.0.extend(halt_gate(&context, &state.recovery));
     let detail = format!("its rotations and moved workloads were not checked, so nothing starts or drains: {why}");
 
-    // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
-    let budget = drift::plan_budget(&context, &state, DriftBudget { kept: 0, opened: 0, slots: 0 });
-    let mut bookkeeping = budget.bookkeeping;
-    let (marked, unmarking) = karpenter::withdraw(&context, "its node was not checked");
-    bookkeeping.writes.extend(unmarking);
     let changed = context.stored.moved.changed_to(&state.recovery.moved);
-    bookkeeping.append(recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref()));
+    let mut bookkeeping = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     bookkeeping.writes.extend(postponement::store(&context, postponed_for));
     bookkeeping.events.extend(events::pool_events(&context, &state));
 
@@ -66,7 +62,8 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
     let held = context.records.history_of(context.pool).map_or(0, |stored| history::count_held(&context, stored));
     bookkeeping.events.extend(running.iter().flat_map(|command| command.events.clone()));
     let wait = Wait::poll(context.horizon());
-    let assessment = assessment::build(&context, &state, &running, marked, budget.state);
+    let slow = slow_drains::without_anchor(&context, &state).map(|(_, flight)| InFlight { waiting_for: UNCHECKED.into(), ..flight });
+    let assessment = assessment::build(&context, &state, &running, slow.collect());
     let assessment = Assessment {
         findings: state.findings,
         drift_stalled: stalled.nodes,
@@ -80,8 +77,6 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
         before: bookkeeping.writes,
         running: running.into_iter().map(|command| command.effects).collect(),
         start: None,
-        after: Vec::new(),
-        opening: None,
         assessment: assessment.into(),
         action: Action::Undecided,
         detail: detail.clone(),

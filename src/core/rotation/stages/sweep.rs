@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::Deref};
 
 use crate::{
     api::{
+        budget,
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -16,9 +17,9 @@ use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, has_our_annotations},
     rotation::{
         context::PoolContext,
-        methods::placeholder,
         notice::{Notice, Regarding},
-        records::{OfPool, Records},
+        placeholder,
+        records::Records,
         step::{OnLanded, Planned},
         surge::pod::{claim_of, surge_for_label},
     },
@@ -27,13 +28,14 @@ use crate::{
 
 /// Returns the writes that remove leftover placeholders, and leftover state on Nodes, NodeClaims and NodePools.
 pub(crate) fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
-    let anchored = claims_in_use(records);
+    let anchored = BTreeSet::from_iter(records.anchored().map(str::to_owned));
     let pods = leftover_placeholders(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
         pods.map(|(pod, effect, report)| sweep_write(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(report)).collect();
-    sweep_nodes(view, &anchored, &mut effects);
+    sweep_nodes(view, &anchored, now, &mut effects);
     sweep_claims(view, &anchored, now, &mut effects);
-    sweep_pools(view, records, &mut effects);
+    sweep_pools(view, &mut effects);
+    sweep_budget_records(view, &mut effects);
     effects
 }
 
@@ -43,17 +45,6 @@ pub(crate) fn revert_orphaned_rollouts(context: &PoolContext<'_>) -> Result<Vec<
     let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
     let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
     Ok(Missing::all(unanchored.map(|claim| placeholder::restore_rollouts(context, claim)))?.into_iter().flatten().collect())
-}
-
-/// Returns the NodeClaims that are allowed to have a placeholder or protected Nodes.
-fn claims_in_use(records: &Records) -> BTreeSet<String> {
-    let mut owned = BTreeSet::new();
-    owned.extend(records.anchored().map(str::to_owned));
-    for OfPool { marks, moved, .. } in records.pools.values() {
-        owned.extend(marks.prelaunched().cloned());
-        owned.extend(moved.protected.iter().cloned());
-    }
-    owned
 }
 
 /// Returns the placeholders that belong to no rotation in flight, each with its deletion and the log line for it.
@@ -76,7 +67,7 @@ fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
 
 /// Adds the writes that restore Nodes whose rotation is not in flight. A Node belongs to the rotation that its
 /// `surge-for` annotation names, or else to that of its own NodeClaim.
-fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
+fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec<Planned>) {
     // These Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows
     // noderotation's annotations.
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
@@ -85,7 +76,7 @@ fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Plann
     });
     // The taint is removed by the step of its NodePool.
     let listed = view.marked.values().map(Deref::deref).filter(|node| has_our_annotations(&node.metadata));
-    for node in listed.chain(stripped) {
+    for node in listed.chain(stripped).filter(|node| !is_protected_from_open_budget(view, &node.metadata, now)) {
         let name = &node.metadata.name;
         let own = || view.claims.values().find(|claim| claim.node() == Some(name)).map(|claim| claim.metadata.name.as_str());
         let owner = node.metadata.annotation(keys::SURGE_FOR).or_else(own);
@@ -99,6 +90,14 @@ fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Plann
         let effect = Effect::Node(name.clone(), NodeWrite::Restore { owner: Owner::NoneOf(anchored.clone()) });
         effects.push(sweep_write(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(log)));
     }
+}
+
+/// Returns whether an earlier version has protected this Node, and has left its disruption budget open. That closes by itself
+/// within minutes. Until then, Karpenter would drain the node despite its hold.
+fn is_protected_from_open_budget(view: &View, node: &Meta, now: Time) -> bool {
+    let pool = node.label(keys::NODEPOOL_LABEL).and_then(|pool| view.pools.get(pool));
+    node.annotation(keys::CORDONED).is_none()
+        && pool.is_some_and(|pool| budget::has_ours(pool) && budget::allowed(budget::all(pool), 1, now) > 0)
 }
 
 /// Adds the writes that put NodeClaims into backoff whose attempts their NodePool no longer lists, and that clear
@@ -142,17 +141,22 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::STATE).is_none() && keys.iter().any(|key| claim.metadata.annotation(key).is_some())
 }
 
-/// Adds the writes that remove leftover annotations from NodePools that have no rotation by placeholder.
-fn sweep_pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
+/// Adds the writes that remove leftover annotations from NodePools that have no rotation in flight.
+fn sweep_pools(view: &View, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
-        let is_marked = |claim| records.pools[pool.metadata.name.as_str()].marks.claims.contains_key(claim);
-        if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some())
-            && !pool.metadata.annotation(keys::ABORT).is_some_and(is_marked)
-        {
+        if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some()) {
             effects.push(Planned::on_pool(pool, PoolWrite::DropOrphans).gone_is_fine());
         }
         if pool.metadata.annotation(keys::WRITTEN_BY).is_some() {
             effects.push(Planned::on_pool(pool, PoolWrite::ForgetWriter).gone_is_fine());
         }
+    }
+}
+
+/// Adds the writes that remove an earlier version's records of its disruption budgets, once a user has replaced those.
+fn sweep_budget_records(view: &View, effects: &mut Vec<Planned>) {
+    for pool in view.pools.values().filter(|pool| !budget::has_ours(pool)) {
+        let removals = [keys::DRIFT_BUDGETS, keys::BUDGETS_PUT_BACK].map(|key| Planned::note(pool, key, None));
+        effects.extend(removals.into_iter().flatten().map(Planned::gone_is_fine));
     }
 }

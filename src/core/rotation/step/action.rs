@@ -20,7 +20,6 @@ pub enum Action {
     Start,
     /// The old NodeClaim is deleted without a replacement node.
     ForcefulFallback,
-    AwaitKarpenter,
     /// The rotation waits for its replacement node, or for something else that delays its drain.
     AwaitSurge,
     /// The old NodeClaim is deleted, which starts its drain.

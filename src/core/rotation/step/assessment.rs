@@ -12,7 +12,6 @@ use crate::{
         time::Time,
     },
     candidates::{Bucket, Candidate},
-    policy::ReplacementMethod,
     rotation::{blocker::Blocker, problem_table::Kind},
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
     stored::totals::Totals,
@@ -53,18 +52,16 @@ pub struct Assessment {
     pub retry_count: u32,
     /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
-    /// The status of each rotation by placeholder, the oldest first, and waits for Jobs last.
+    /// The status of each rotation with an anchor, the oldest first, and waits for Jobs last.
     pub in_flight: Vec<InFlight>,
-    /// The status of each rotation in which Karpenter replaces a NodeClaim as drifted.
-    pub marked: Vec<InFlight>,
+    /// The status of each drain that has released its slot.
+    pub slow_drains: Vec<InFlight>,
     /// Whether the NodePool has a slot and a node for another rotation. A cluster-wide limit can still withhold its start.
     pub can_start: bool,
     /// The worst state of all drains in the NodePool.
     pub drain: Drain,
     /// The number of NodeClaims that are due and not being deleted, by reason.
     pub due: BTreeMap<Due, usize>,
-    /// Whether Karpenter has ignored a mark, so that placeholders are used instead.
-    pub is_mark_ignored: bool,
     /// The number of broken workloads.
     pub not_back: usize,
     /// How many of those lack at least half of their Pods.
@@ -97,7 +94,7 @@ pub struct Assessment {
     pub totals: Totals,
 }
 
-/// A rotation in progress, by placeholder or by Karpenter.
+/// A rotation in progress.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InFlight {
@@ -115,7 +112,6 @@ pub struct InFlight {
     pub waiting_for: String,
     #[serde(skip)]
     pub wait_kind: WaitKind,
-    pub by: ReplacementMethod,
     #[serde(rename = "reason")]
     pub due: Option<Due>,
     /// The action of this rotation in this pass.
@@ -141,20 +137,16 @@ pub enum WaitKind {
     ForStart,
 }
 
-/// The state of `driftInWindows` or `replaceDrifted`.
+/// The state of `replaceDrifted`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Drift {
     #[default]
     Off,
-    Open,
-    Closed,
-    /// Drifted nodes are due, and are replaced by placeholder.
+    /// Drifted nodes are due, and are replaced in the windows.
     ByPlaceholder,
     /// Drifted nodes are not replaced, because new nodes drift too.
     Endless,
-    /// The NodePool disruption budgets can't be written, so drift is not restricted to the windows.
-    NotHeld,
 }
 
 /// How a drain is progressing compared with its expected duration.
@@ -169,12 +161,12 @@ pub enum Drain {
 }
 
 impl Assessment {
-    /// Returns all rotations in progress: those by placeholder, those by Karpenter, and then the waits for Jobs.
+    /// Returns all rotations in progress: those with a slot, the slow drains, and then the waits for Jobs.
     pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
-        self.in_slots().chain(&self.marked).chain(self.in_flight.iter().filter(|flight| flight.awaits_jobs))
+        self.in_slots().chain(&self.slow_drains).chain(self.in_flight.iter().filter(|flight| flight.awaits_jobs))
     }
 
-    /// Returns the rotations by placeholder that have a slot.
+    /// Returns the rotations that have a slot.
     pub fn in_slots(&self) -> impl Iterator<Item = &InFlight> {
         self.in_flight.iter().filter(|flight| !flight.awaits_jobs)
     }

@@ -17,13 +17,11 @@ pub(crate) enum Intent {
     RollOut,
     /// It deletes the NodeClaim. A forceful fallback has no replacement Node.
     Drain { claim: String, replacement: Option<String> },
-    /// It marks these NodeClaims for Karpenter.
-    Mark(Vec<String>),
 }
 
 impl Intent {
-    pub(crate) fn starts_drains(&self) -> bool {
-        matches!(self, Self::Drain { .. } | Self::Mark(_))
+    pub(crate) fn starts_drain(&self) -> bool {
+        matches!(self, Self::Drain { .. })
     }
 }
 

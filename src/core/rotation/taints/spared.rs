@@ -5,9 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use crate::{
-    api::karpenter::NodeClaim, pods::workload::Replicas, policy::ReplacementMethod, rotation::context::PoolContext, view::Missing,
-};
+use crate::{api::karpenter::NodeClaim, pods::workload::Replicas, rotation::context::PoolContext, view::Missing};
 
 /// The number of Nodes that stay free of the taint, so that the replicas of a deploy can spread.
 const FREE_NODES: usize = 2;
@@ -19,7 +17,7 @@ pub(super) fn pick<'a>(context: &PoolContext<'a>, avoided: &BTreeSet<&str>) -> R
     let initialized = context.claims.iter().filter(|claim| claim.is("Initialized")).filter_map(|claim| Some((*claim, claim.node()?)));
     let staying = initialized.filter(|(_, node)| matches!(context.records.nodes.get(node), Some(None)));
     let free = staying.clone().filter(|(_, node)| !avoided.contains(node)).take(FREE_NODES).count();
-    if free == FREE_NODES || avoided.is_empty() || is_karpenter_replacing(context) {
+    if free == FREE_NODES || avoided.is_empty() {
         return Ok(Vec::new());
     }
     let with_replicas = with_all_other_replicas(context)?;
@@ -31,13 +29,6 @@ pub(super) fn pick<'a>(context: &PoolContext<'a>, avoided: &BTreeSet<&str>) -> R
     due.sort_by_key(|node| Reverse(turns.get(node).copied().unwrap_or(usize::MAX)));
     due.truncate(FREE_NODES - free);
     Ok(due)
-}
-
-/// Whether Karpenter plans the replacements. It would fill the spared nodes instead of launching one, and may drain them
-/// next, so that the same Pods move again and again.
-fn is_karpenter_replacing(context: &PoolContext<'_>) -> bool {
-    let settings = context.settings();
-    settings.by == ReplacementMethod::Karpenter || (settings.drift_in_windows && context.drifted().next().is_some())
 }
 
 /// Returns the Nodes that run all other Ready Pods of a workload that a rotation is moving. If the moved Pod joined them,

@@ -1,9 +1,6 @@
 //! The wait for the `minReadySeconds` of a moved Pod.
 
-use super::{
-    marks::{by_karpenter, starts},
-    *,
-};
+use super::*;
 use crate::api::scale::MinReady;
 
 #[test]
@@ -23,8 +20,8 @@ fn a_pod_that_no_drain_has_moved_holds_no_node() {
 #[test]
 fn nodes_of_such_a_workload_are_drained_one_after_the_other_although_most_pods_stay() {
     let wide = |fleet: Fleet| fleet.serving("node-a").mostly_elsewhere().mostly_elsewhere();
-    let marking = wide(by_karpenter().with_passed_canary().hashed("a", |claim| claim).hashed("b", |claim| claim)).serving("node-b");
-    assert_eq!([marking.clone(), with_min_ready(marking)].map(|fleet| starts(&fleet)), ["a b", "a"]);
+    let same_pool = wide(due().beside_drain("b")).serving("node-b");
+    assert_eq!([same_pool.clone(), with_min_ready(same_pool)].map(|fleet| starts(&fleet)), ["placeholder a", ""]);
 
     let other_pool = wide(due().other_pool("other", mins(20)));
     let starting = other_pool.clone().unready("node-other", secs(10)).drained("other", 8, just_gone());

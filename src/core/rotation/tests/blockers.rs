@@ -1,13 +1,8 @@
 //! Each row of the table of blockers, against the decisions in a cluster that has this blocker.
 
-use super::{
-    marks::{budgets, by_karpenter, waiting},
-    recovery::LAST_MOMENT,
-    workloads::without_deadline,
-    *,
-};
+use super::{recovery::LAST_MOMENT, workloads::without_deadline, *};
 use crate::{
-    effect::{ClaimWrite, Effect, NodeWrite},
+    effect::{Effect, NodeWrite},
     rotation::{
         blocker::Blocker,
         blocker_table::{Act, BlockerKind, Shown, Then, Urgency},
@@ -16,7 +11,7 @@ use crate::{
     },
 };
 
-const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
+const ACTS: [Act; 6] = [Act::Start, Act::Retry, Act::Taint, Act::Drain, Act::Launch, Act::KeepRotation];
 
 const URGENCIES: [Urgency; 8] = [
     Urgency::Requested,
@@ -36,41 +31,32 @@ fn step(kind: Option<BlockerKind>, fleet: Fleet) -> Step {
     decided(&fleet, &Config { max_in_flight, rehearse: true, ..config() }).steps.remove("web").unwrap()
 }
 
-fn hashed(fleet: Fleet) -> Fleet {
-    let hash = |object: Object| object.note(keys::HASH, "1").note(keys::HASH_VERSION, "v3");
-    fleet.change(Kind::NodePool, "web", hash).old_claim(hash)
-}
-
 fn starts_a(step: &Step) -> bool {
     step.start.as_ref().is_some_and(|start| start.candidate.claim == "a")
 }
 
 /// Whether this happens to the node `a`, in a cluster in which nothing else is against it.
 fn happens(kind: Option<BlockerKind>, act: Act) -> bool {
-    let writes = |step: &Step, is_it: fn(&Effect) -> bool| step.writes().any(|planned| is_it(&planned.effect));
     let drifted = |claim: Object| claim.drifted_since(days(6));
     match act {
-        Act::Start => starts_a(&step(kind, hashed(due()))),
+        Act::Start => starts_a(&step(kind, due())),
         Act::Retry => {
-            let failed = hashed(due()).anchored("a").old_claim(|claim| claim.failed(hours(2)));
+            let failed = due().anchored("a").old_claim(|claim| claim.failed(hours(2)));
             step(kind, failed.note(keys::LAST_FAILURE_AT, ago(hours(2)))).action == Action::Retry
         }
-        Act::KeepMark => !writes(&step(kind, waiting(secs(30))), |write| matches!(write, Effect::Claim(_, ClaimWrite::Unmark { .. }))),
-        Act::GoByMarks => {
+        Act::Taint => {
             let is_tainted = |write: &Effect| matches!(write, Effect::Node(node, NodeWrite::Taint { is_due: true }) if node == "node-a");
-            let draining = by_karpenter().claim("y", |claim| claim.state("draining").deleting(mins(1))).with_draining_anchor("y", mins(1));
-            writes(&step(kind, draining.anchored("y").hashed("a", |claim| claim).with_free_nodes()), is_tainted)
+            let draining = due().claim("y", |claim| claim.state("draining").deleting(mins(1))).with_draining_anchor("y", mins(1));
+            // `pauseWhile` is only evaluated while a slot is free.
+            let fleet = draining.surge("maxSurge", json!(2)).with_free_nodes();
+            // The two nodes fill the limits of `Headroom`.
+            let fleet = fleet.old_claim(|claim| claim.status("capacity", json!({"cpu": "50"})));
+            step(kind, fleet).writes().any(|planned| is_tainted(&planned.effect))
         }
-        Act::OpenDrift => {
-            let young = hashed(due()).old_claim(|claim| claim.age(days(1)).drifted());
-            let step = step(kind, young.setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).with_passed_canary());
-            // Drift gets the slots of `--max-in-flight` that starts leave.
-            kind == Some(BlockerKind::MaxInFlight) || budgets(&step).last().is_some_and(|nodes| nodes != "0")
-        }
-        Act::Drain => step(kind, hashed(surged(mins(5)))).action == Action::Drain,
-        Act::KeepRotation => step(kind, hashed(surged(mins(5)))).action != Action::GovernanceLost,
+        Act::Drain => step(kind, surged(mins(5))).action == Action::Drain,
+        Act::KeepRotation => step(kind, surged(mins(5))).action != Action::GovernanceLost,
         Act::Launch => {
-            let step = step(kind, hashed(due()).old_claim(drifted));
+            let step = step(kind, due().old_claim(drifted));
             let blames = |detail: &str| step.events().any(|event| event.reason == "DriftStalled" && event.message.contains(detail));
             !step.assessment.gates.iter().any(|gate| blames(&gate.detail))
         }
@@ -102,8 +88,8 @@ fn urgent(fleet: Fleet, kind: BlockerKind, urgency: Urgency) -> Fleet {
 
 fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
     let goes = |urgency: &Urgency| match (happens(Some(kind), Act::Start), happens(Some(kind), Act::Drain)) {
-        (false, _) => starts_a(&step(Some(kind), urgent(hashed(due()), kind, *urgency))),
-        (true, false) => step(Some(kind), urgent(hashed(surged(mins(5))), kind, *urgency)).action == Action::Drain,
+        (false, _) => starts_a(&step(Some(kind), urgent(due(), kind, *urgency))),
+        (true, false) => step(Some(kind), urgent(surged(mins(5)), kind, *urgency)).action == Action::Drain,
         (true, true) => false,
     };
     let mut found = Vec::from_iter(URGENCIES.into_iter().filter(goes));
@@ -117,29 +103,25 @@ fn yields_to(kind: BlockerKind) -> Vec<Urgency> {
 fn then(kind: BlockerKind, urgency: Urgency) -> Then {
     let step = |fleet: Fleet| step(Some(kind), urgent(fleet, kind, urgency));
     // The free node is at its last chance, so only a node that counts as free starts before it.
-    if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(12))))) {
+    if starts_a(&step(due().claim("free", |claim| claim.age(days(12))))) {
         return Then::Lifted;
     }
-    // A Pod that would stay Pending rules out a mark, with or without its hold.
-    if matches!(kind, BlockerKind::PodPinned | BlockerKind::PodSkewed)
-        || step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a")
-    {
-        return Then::GoesLast;
+    let without_grace = due().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
+    if !step(without_grace.clone()).effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))) {
+        return Then::NeedsGrace;
     }
-    let without_grace = step(hashed(due()).old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));
-    let launches = without_grace.effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_)));
-    if launches { Then::AwaitsPods } else { Then::NeedsGrace }
+    let awaits_pods = check(&troubles::add(without_grace, kind)).contains("waits until these Pods have finished");
+    if awaits_pods { Then::AwaitsPods } else { Then::GoesLast }
 }
 
 fn shown(kind: BlockerKind) -> Shown {
-    let step = step(Some(kind), hashed(due()));
+    let step = step(Some(kind), due());
     match (step.error.is_some(), buckets(&step).contains("held")) {
         (true, true) => Shown::Unread,
         // A failed read fails the pass even if its blocker only waits.
         (true, false) if step.action == Action::Undecided => Shown::Error,
         (false, true) => Shown::Held,
         (_, false) if step.assessment.gates.iter().any(|gate| gate.kind == kind) => Shown::Gate,
-        (_, false) if step.detail.contains("without a mark") => Shown::Karpenter,
         (_, false) => Shown::Quiet,
     }
 }
@@ -151,7 +133,7 @@ fn without_a_blocker_everything_happens() {
 
 #[test]
 fn the_gates_that_only_a_repair_opens_need_repair() {
-    let needs_repair = |kind: &&BlockerKind| step(Some(**kind), hashed(due())).assessment.gates.iter().any(Blocker::needs_repair);
+    let needs_repair = |kind: &&BlockerKind| step(Some(**kind), due()).assessment.gates.iter().any(Blocker::needs_repair);
     let names: Vec<String> = BlockerKind::ALL.iter().filter(needs_repair).map(ToString::to_string).collect();
     assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded successor");
     assert!(only_step(&due().note(keys::FREEZE, "soon")).assessment.gates[0].needs_repair());

@@ -1,10 +1,6 @@
 //! The canary and the halt, as the starts and drains of a NodePool show them.
 
-use super::{
-    marks::{budgets, by_karpenter, starts},
-    recovery::LAST_MOMENT,
-    *,
-};
+use super::{recovery::LAST_MOMENT, *};
 use crate::{
     effect::{Effect, PoolWrite},
     stored::{
@@ -17,7 +13,13 @@ use crate::{
 impl Fleet {
     /// Adds a due node with a workload of the same name.
     fn with_workload(self, name: &str) -> Self {
-        self.hashed(name, |claim| claim).running(name, &format!("node-{name}"), |pod| pod)
+        self.claim(name, |claim| claim).running(name, &format!("node-{name}"), |pod| pod)
+    }
+
+    /// Sets three slots, one of which has the drain of this node. The canary has passed.
+    pub fn beside_drain(self, name: &str) -> Self {
+        let slots = self.surge("maxSurge", json!(3)).with_passed_canary();
+        slots.with_draining_anchor(name, mins(1)).claim(name, |claim| claim.state("draining").deleting(mins(1)))
     }
 }
 
@@ -54,29 +56,35 @@ fn canary_draining() -> Fleet {
 }
 
 #[test]
-fn a_mark_a_drain_and_a_drift_each_begin_the_canary() {
-    let drifting =
-        fleet().setting("driftInWindows", json!(true)).claim("a", |claim| claim.age(days(1)).drifted().disrupted("Drifted", mins(1)));
-    for fleet in [by_karpenter().hashed("a", |claim| claim), surged(mins(5)), drifting] {
-        let scope = |fleet: &Fleet| stored(fleet).run.filter(|run| run.claim == "a").map(|run| run.scope);
-        assert_eq!(scope(&fleet), Some(Scope::DaemonSets));
-        assert_eq!(scope(&fleet.serving("node-a")), Some(Scope::Workloads));
-    }
-}
-
-#[test]
-fn a_drifted_node_that_karpenter_replaces_between_two_passes_can_be_the_canary_for_workloads() {
-    let drifting = by_karpenter().setting("driftInWindows", json!(true)).recorded("old", json!({"due": "drift", "begun": null}));
-    let gone = Fleet { said_of_claims: [("uid-old".into(), "Disrupting NodeClaim: Drifted".into())].into(), ..drifting };
-    let next = gone.host("next", |claim| claim.age(days(1)).drifted()).serving("node-next");
-    let replaced = next.host("new", |claim| claim).running("cart", "node-new", |pod| pod);
-    assert!(stored(&replaced).verdict.covers(Scope::Workloads));
+fn a_drain_begins_the_canary() {
+    let scope = |fleet: Fleet| stored(&fleet).run.filter(|run| run.claim == "a").map(|run| run.scope);
+    assert_eq!([surged(mins(5)), surged(mins(5)).serving("node-a")].map(scope), [Some(Scope::DaemonSets), Some(Scope::Workloads)]);
 }
 
 #[test]
 fn the_canary_is_replaced_alone() {
     let beside = slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b")).with_workload("c");
     assert_eq!([beside.clone(), beside.with_passed_canary()].map(|fleet| starts(&fleet)), ["", "placeholder c"]);
+}
+
+#[test]
+fn a_node_that_only_lacks_a_slot_says_what_it_waits_for() {
+    let checking = slots().canary(json!({"run": run("old", "daemonSets")})).host("new", |claim| claim.age(secs(30)));
+    assert_eq!(action(&checking), IDLE);
+    assert_eq!(
+        action(&checking.claim("a", |claim| claim)),
+        "idle: no node can start yet: another node is the canary, and has not passed yet"
+    );
+}
+
+#[test]
+fn with_settle_timeout_zero_a_success_after_the_last_failure_counts_as_the_canary() {
+    let beside = slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b")).claim("c", |claim| claim);
+    let unchecked = beside.surge("settleTimeout", json!("0s")).surge("failurePause", json!("0s"));
+    let after_failure = |since| unchecked.clone().note(keys::LAST_ROTATION_AT, ago(mins(20))).note(keys::LAST_FAILURE_AT, ago(since));
+    let finishing = super::slow_drains::finished(unchecked.clone().surge("cooldownAfter", json!("0s")), hours(2));
+    let fleets = [unchecked.clone(), finishing, after_failure(mins(21)), after_failure(mins(20))];
+    assert_eq!(fleets.map(|fleet| starts(&fleet)), ["", "placeholder c", "placeholder c", ""]);
 }
 
 #[test]
@@ -105,15 +113,9 @@ fn a_canary_that_hangs_or_is_not_drained_after_all_frees_the_turn() {
 #[test]
 fn a_canary_without_a_workload_opens_the_slots_only_for_nodes_without_one() {
     let gone = |fleet: Fleet| fleet.canary(json!({"run": run("old", "daemonSets")})).host("new", |claim| claim.age(mins(7)));
-    let marking = gone(by_karpenter().surge("atOnce", json!(5)).budget("5")).with_workload("a").with_workload("b");
-    assert_eq!(starts(&marking.hashed("c", |claim| claim).hashed("d", |claim| claim)), "a c d");
-
     let surging = gone(slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b"))).serving("node-a").with_workload("c");
     assert_eq!(starts(&surging), "");
-    assert_eq!(starts(&surging.hashed("d", |claim| claim)), "placeholder d");
-
-    let drifting = gone(by_karpenter().setting("driftInWindows", json!(true))).host("x", |claim| claim.age(days(1)).drifted());
-    assert_eq!([drifting.clone(), drifting.serving("node-x")].map(|fleet| budgets(&only_step(&fleet)).concat()), ["3", "1"]);
+    assert_eq!(starts(&surging.claim("d", |claim| claim)), "placeholder d");
 }
 
 #[test]
@@ -387,16 +389,4 @@ fn only_a_rotation_since_the_halt_that_breaks_a_workload_after_it_ends_the_retry
         is_halted(&third.canary(json!({"verdict": retrying()})))
     };
     assert_eq!([(mins(15), mins(1)), (mins(16), mins(1)), (mins(15), mins(15))].map(halts), [true, false, false]);
-}
-
-#[test]
-fn a_drain_whose_launch_no_pass_has_seen_checks_a_node_that_booted_slowly_but_none_from_before_a_halt() {
-    let drifted = |claim: Object| claim.age(days(1)).drifted();
-    let fleet = fleet().setting("driftInWindows", json!(true)).claim("next", drifted);
-    let checks_since = |fleet: Fleet| now() - stored(&fleet).run.unwrap().nodes.since;
-    let launching = fleet.claim("a", |claim| drifted(claim).disrupted("Drifted", secs(10))).serving("node-a");
-    let draining = launching.clone().old_claim(|claim| claim.deleting(secs(5)));
-    let halt = json!({"at": ago(mins(7)), "why": "bad", "cause": "workloads", "movedBack": true});
-    let retrying = draining.clone().canary(json!({"verdict": {"retrying": halt}}));
-    assert_eq!([launching, draining, retrying].map(checks_since), [mins(3), mins(13), mins(7)]);
 }

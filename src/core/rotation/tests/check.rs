@@ -2,6 +2,7 @@
 
 use crate::{
     api::{events::Reason, time::to_annotation},
+    effect::{Effect, PoolWrite},
     rotation::{
         context::Config,
         decide,
@@ -59,6 +60,15 @@ pub fn only_step(fleet: &Fleet) -> Step {
     decision.steps.into_values().next().unwrap()
 }
 
+/// Returns `placeholder` and the NodeClaim whose rotation starts, or nothing.
+pub fn starts(fleet: &Fleet) -> String {
+    let anchored = |planned: &Planned| match &planned.effect {
+        Effect::Pool(_, PoolWrite::Anchor { claim, .. }) => Some(format!("placeholder {claim}")),
+        _ => None,
+    };
+    Vec::from_iter(only_step(fleet).effects().filter_map(anchored)).join(" ")
+}
+
 pub fn decided(fleet: &Fleet, config: &Config) -> Decision {
     decide(fleet, &read(fleet, config).0, config)
 }
@@ -94,7 +104,6 @@ fn asks(need: &Need) -> String {
     match need {
         Need::NodesOfPool(pool) if pool.is_empty() => "other nodes".into(),
         Need::NodesOfPool(pool) => format!("nodes of {pool}"),
-        Need::UnreadyNodes(pool) => format!("unready nodes of {pool}"),
         Need::Node(node) => node.clone(),
         Need::PodsOn(node) if node.is_empty() => "pods without a node".into(),
         Need::PodsOn(node) => format!("pods on {node}"),
@@ -103,7 +112,7 @@ fn asks(need: &Need) -> String {
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::LocalVolumes => "local volumes".into(),
-        Need::ClaimEvents(_) | Need::Query(_) | Need::PodsWith(..) | Need::CsiDrivers(_) => need.to_string(),
+        Need::BlockedClaims | Need::Query(_) | Need::PodsWith(..) | Need::CsiDrivers(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
         Need::DryRun(dry_run) => format!("dry run: {}", words(&dry_run.0)),
     }
@@ -115,7 +124,6 @@ fn render(decision: &Decision) -> String {
         lines.push(format!("{pool}: {}: {}", step.action, step.detail));
         lines.extend(step.before.iter().map(|planned| format!("  aside: {}", effect(planned))));
         lines.extend(step.effects().map(|planned| format!("  {}", effect(planned))));
-        lines.extend(step.last_writes().map(|planned| format!("  after: {}", effect(planned))));
         lines.extend(step.events().map(|notice| format!("  ! {}", told(notice, &step.detail))));
         lines.extend(step.error.iter().map(|error| format!("  error: {error}")));
         lines.extend(step.wait.wake_at().iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));

@@ -1,12 +1,6 @@
 //! The Ready Pods of a node's workloads, as they are counted before its drain and remembered after it.
 
-use super::{
-    canary::record,
-    marks::{by_karpenter, launching, starts},
-    recovery::LAST_MOMENT,
-    *,
-};
-use crate::api::budget::{self, Nodes};
+use super::{canary::record, recovery::LAST_MOMENT, *};
 
 impl Fleet {
     /// The controller of `db` wants so many Pods.
@@ -16,59 +10,9 @@ impl Fleet {
 }
 
 /// The stored count of each workload of this drain, such as `db 2`.
-fn counted(fleet: &Fleet, claim: &str) -> String {
+pub fn counted(fleet: &Fleet, claim: &str) -> String {
     let drained = record(fleet).drains.remove(claim).unwrap_or_default();
     Vec::from_iter(drained.workloads.iter().map(|(workload, pods)| format!("{} {pods}", workload.name()))).join(", ")
-}
-
-/// Karpenter has begun to drain the drifted node `a` since the last pass.
-fn drained_unseen() -> Fleet {
-    let old = |claim: Object| claim.age(days(1)).drifted().disrupted("Drifted", secs(50)).deleting(secs(20));
-    by_karpenter().setting("driftInWindows", json!(true)).hashed("a", old).host("new", |claim| claim)
-}
-
-#[test]
-fn a_drain_between_two_passes_gets_the_pods_that_were_just_created_in_its_nodepool() {
-    // Their conditions changed at the same time, so only the time of creation tells them apart.
-    let created = |age| move |pod: Object| pod.starting(secs(10)).age(age);
-    let fleet = drained_unseen().running("moved", "node-new", created(mins(3))).running("older", "node-new", created(secs(181)));
-    let beside = fleet.host("next", |claim| claim.age(days(1)).drifted()).running("elsewhere", "node-next", |pod| pod.starting(mins(1)));
-    assert_eq!(counted(&beside, "a"), "elsewhere 1, moved 1");
-}
-
-#[test]
-fn it_looks_back_to_the_last_renewal_of_the_budget_if_later_writes_have_failed() {
-    let renewed = |since: TimeDelta| {
-        let budgets = [budget::for_drift(Nodes::Count(1)), budget::closing_at(now() - since + mins(6))];
-        let fleet =
-            drained_unseen()
-                .running("moved", "node-new", |pod| pod.starting(mins(1)).age(mins(11)))
-                .running("older", "node-new", |pod| pod);
-        counted(&fleet.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": budgets}}})), "a")
-    };
-    assert_eq!([mins(3), mins(12)].map(renewed), ["", "moved 1"]);
-}
-
-#[test]
-fn a_drain_whose_launch_was_recorded_without_counts_gets_them_too() {
-    let launch = json!({"due": "drift", "begun": ago(secs(50)), "reason": "Drifted"});
-    let fleet = drained_unseen().recorded("a", launch).running("moved", "node-new", |pod| pod.starting(mins(1)));
-    assert_eq!(counted(&fleet, "a"), "moved 1");
-    let with_counts = fleet.moved("web", "drains", json!({"a": drain_of("db", mins(1))})).unready("node-new", secs(10));
-    assert_eq!(counted(&with_counts, "a"), "db 1");
-}
-
-#[test]
-fn it_counts_a_terminating_pod_only_of_a_stateful_set_because_that_has_no_successor_yet() {
-    let terminating = |pod: Object| pod.deleting(-secs(10));
-    let of_replica_set = |mut pod: Object| {
-        pod.0["metadata"]["ownerReferences"][0]["controller"] = json!(true);
-        pod
-    };
-    let fleet = drained_unseen().running("db", "node-a", terminating).running("stays", "node-a", |pod| pod);
-    let fleet = fleet.pod("evicted", "node-a", |pod| terminating(of_replica_set(pod)));
-    let fleet = fleet.pod("successor", "node-new", |pod| of_replica_set(pod).starting(secs(10)));
-    assert_eq!(counted(&fleet, "a"), "app 1, db 1, stays 1");
 }
 
 #[test]
@@ -85,8 +29,8 @@ fn a_workload_that_an_earlier_move_has_broken_is_recorded_as_already_unhealthy()
 }
 
 #[test]
-fn a_count_during_a_launch_belongs_to_the_canary_until_one_has_passed() {
-    let fleet = launching(mins(2)).serving("node-a");
+fn a_count_belongs_to_the_canary_until_one_has_passed() {
+    let fleet = surged(mins(5)).serving("node-a");
     assert_eq!([fleet.clone(), fleet.with_passed_canary()].map(|fleet| record(&fleet).drains["a"].is_canary), [true, false]);
 }
 

@@ -1,13 +1,9 @@
 //! `draining`: the delete re-issued, the drain watched, the completion.
 
-use super::{
-    marks::{by_karpenter, starts},
-    recovery::LAST_MOMENT,
-    *,
-};
-use crate::rotation::{context::Config, step::OnLanded};
+use super::{recovery::LAST_MOMENT, slow_drains::slow_drains, *};
+use crate::rotation::step::OnLanded;
 
-fn drains(since: TimeDelta) -> Fleet {
+pub(super) fn drains(since: TimeDelta) -> Fleet {
     fleet()
         .with_draining_anchor("a", since)
         .claim("a", |claim| claim.state("draining").deleting(since))
@@ -115,7 +111,9 @@ fn a_drain_over_its_bound_is_stuck() {
     ");
 }
 
-const RELEASES: &str = "record 1 NodeClaims for Karpenter";
+fn releases(fleet: &Fleet) -> bool {
+    slow_drains(fleet).contains_key("a")
+}
 
 /// The drain of `a` is stuck, and `c` is due.
 fn stuck_beside(change: impl FnOnce(Object) -> Object) -> Fleet {
@@ -132,10 +130,10 @@ fn before_its_last_chance_a_stuck_drain_releases_its_slot_only_when_another_node
         ("over maxAge", stuck_beside(|claim| never_expires(claim).age(days(30))).setting("maxAge", json!("10d"))),
     ] {
         let step = only_step(&fleet);
-        assert!(!check(&fleet).contains(RELEASES) && step.start.is_none(), "{case}");
+        assert!(!releases(&fleet) && step.start.is_none(), "{case}");
         assert!(step.assessment.gates.iter().any(|gate| gate.detail.starts_with("every slot has a stuck drain (a)")), "{case}");
     }
-    assert_step_contains(&stuck_beside(|claim| claim.age(LAST_MOMENT)), &[RELEASES]);
+    assert!(releases(&stuck_beside(|claim| claim.age(LAST_MOMENT))));
 }
 
 /// The drain of `a` began that long ago, at its last chance, and `c` is due.
@@ -150,7 +148,7 @@ fn protected(fleet: Fleet) -> Fleet {
 #[test]
 fn the_blocked_drain_of_a_node_at_its_last_chance_releases_its_slot_for_any_due_node() {
     let blocked = protected(at_last_chance(mins(25)));
-    assert_step_contains(&blocked, &[RELEASES]);
+    assert!(releases(&blocked));
     for (case, fleet) in [
         ("not overlong", protected(at_last_chance(mins(24)))),
         ("not blocked", at_last_chance(mins(25))),
@@ -158,20 +156,20 @@ fn the_blocked_drain_of_a_node_at_its_last_chance_releases_its_slot_for_any_due_
         ("no other node is due", blocked.clone().change(Kind::NodeClaim, "c", |claim| claim.age(days(1)))),
         ("the window has closed", blocked.when(now() + hours(3))),
     ] {
-        assert!(!check(&fleet).contains(RELEASES), "{case}");
+        assert!(!releases(&fleet), "{case}");
     }
 }
 
 #[test]
 fn a_pdb_releases_that_slot_only_if_it_was_used_up_before_the_drain() {
-    let releases = |since| {
+    let used_up_for = |since| {
         let mut fleet = at_last_chance(mins(25)).budgeted();
         let used_up =
             json!({"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": ago(since), "reason": "", "message": ""});
         fleet.budgets[0]["status"]["conditions"] = json!([used_up]);
-        check(&fleet).contains(RELEASES)
+        releases(&fleet)
     };
-    assert_eq!([mins(26), mins(25), mins(5)].map(releases), [true, false, false]);
+    assert_eq!([mins(26), mins(25), mins(5)].map(used_up_for), [true, false, false]);
 }
 
 #[test]
@@ -183,19 +181,6 @@ fn a_stuck_drain_takes_one_slot_but_not_the_turn_of_the_canary() {
         assert_eq!(starts(&fleet), "placeholder c");
         assert_eq!(starts(&fleet.surge("maxSurge", json!(1))), "");
     }
-}
-
-#[test]
-fn a_stuck_drain_by_placeholder_takes_no_slot_of_a_mark() {
-    let stuck =
-        by_karpenter().budget("9").with_draining_anchor("a", hours(2)).claim("a", |claim| claim.state("draining").deleting(hours(2)));
-    assert_eq!(starts(&stuck.surge("atOnce", json!(1)).hashed("c", |claim| claim)), "c");
-}
-
-#[test]
-fn a_stuck_drain_without_a_slot_promises_no_start_under_a_limit_of_the_cluster() {
-    let decision = decided(&marks::draining(hours(2)), &Config { max_in_flight: Some(1), ..config() });
-    assert!(decision.steps["web"].events().any(|event| event.message.contains("still counts toward --max-in-flight")));
 }
 
 #[test]

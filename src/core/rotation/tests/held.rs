@@ -132,3 +132,32 @@ fn a_startup_taint_that_the_pool_does_not_list_is_reported() {
     );
     assert!(!check(&fleet.template(json!({"startupTaints": taint}))).contains("StartupTaintUnlisted"));
 }
+
+#[test]
+fn a_budget_that_our_drain_in_another_pool_uses_up_is_no_news() {
+    let shared = |used_up: TimeDelta| {
+        let mut fleet = due().budgeted().other_pool("api", days(1));
+        let condition =
+            json!({"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": ago(used_up), "reason": "", "message": ""});
+        merge(&mut fleet.budgets[0]["status"], &json!({"expectedPods": 2, "conditions": [condition]}));
+        fleet
+    };
+    let anchored = |pool: Object| pool.note(keys::ACTIVE_ROTATION, "api-0").note(keys::ACTIVE_ROTATION_STATE, "draining");
+    let drains = |fleet: Fleet| fleet.change(Kind::NodePool, "api", anchored);
+    let warns = |fleet: Fleet| check(&fleet).contains("NodeHeld");
+    assert_eq!([drains(shared(mins(6))), shared(mins(6)), drains(shared(hours(1)))].map(warns), [false, true, true]);
+}
+
+#[test]
+fn a_budget_that_lacks_a_pod_between_an_eviction_and_its_successor_is_no_news() {
+    let warns = |(created, used_up): (TimeDelta, TimeDelta)| {
+        let mut fleet = due().budgeted();
+        let condition =
+            json!({"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": ago(used_up), "reason": "", "message": ""});
+        let status = json!({"expectedPods": 1, "desiredHealthy": 1, "conditions": [condition]});
+        let budget = json!({"metadata": {"creationTimestamp": ago(created)}, "spec": {"minAvailable": 1}, "status": status});
+        merge(&mut fleet.budgets[0], &budget);
+        check(&fleet).contains("NodeHeld")
+    };
+    assert_eq!([(days(9), secs(5)), (days(9), hours(1)), (secs(5), secs(5))].map(warns), [false, true, true]);
+}

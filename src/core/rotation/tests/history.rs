@@ -19,12 +19,12 @@ fn step(fleet: &Fleet) -> Step {
 }
 
 /// The fleet after the pass's writes on the NodePool.
-fn after(fleet: Fleet) -> Fleet {
+pub fn after(fleet: Fleet) -> Fleet {
     let step = step(&fleet);
     written(fleet, &step)
 }
 
-fn written(fleet: Fleet, step: &Step) -> Fleet {
+pub fn written(fleet: Fleet, step: &Step) -> Fleet {
     let writes = step.history.iter().flat_map(|entry| &entry.write).chain(step.writes());
     writes.fold(fleet, |fleet, planned| match apply(&planned.effect, Some(&Fresh::NodePool(fleet.load().pools["web"].clone())), "pass") {
         Verdict::Patch(patch) => fleet.patch(Kind::NodePool, "web", patch.to_value()),
@@ -32,7 +32,7 @@ fn written(fleet: Fleet, step: &Step) -> Fleet {
     })
 }
 
-fn history(fleet: &Fleet) -> History {
+pub fn history(fleet: &Fleet) -> History {
     History::of(&fleet.load().pools["web"].metadata).unwrap()
 }
 
@@ -155,17 +155,6 @@ fn a_deadline_from_a_backup_is_no_expiry() {
     assert_eq!(history(&later(&gone, mins(1))).current.expired.count, 1);
     let restored = history(&later(&gone, mins(90)));
     assert_eq!((restored.current.expired.count, restored.current.unseen.count, restored.deadlines.len()), (0, 0, 0));
-}
-
-#[test]
-fn a_marked_node_that_was_replaced_while_no_pass_ran_is_no_expiry() {
-    let gone = marks::by_karpenter().recorded("gone", json!({"at": ago(mins(20)), "deadline": ago(mins(1))}));
-    let expired = |pause| {
-        let config = Config { history: Some(Recording { last_look: Some(now() - pause) }), ..config() };
-        let view = written(gone.clone(), &decided(&gone, &config).steps["web"]).load();
-        Totals::of(&view.pools["web"].metadata).unwrap().outcomes.expired
-    };
-    assert_eq!([mins(1), mins(2), mins(3), mins(19)].map(expired), [1, 1, 0, 0]);
 }
 
 /// The drain of `a` began that long ago. No PDB selects its Pod, and a DaemonSet waits for its turn.

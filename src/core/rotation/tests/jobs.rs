@@ -1,6 +1,6 @@
 //! A due node that keeps getting new protected Jobs is cordoned from its second window on.
 
-use super::{marks::by_karpenter, *};
+use super::*;
 use crate::{candidates::Bucket, effect::Effect, rotation::context::Config};
 
 const CORDONS_A: &str = "NodeClaim a: write noderotation.io/awaiting-jobs";
@@ -68,12 +68,11 @@ fn the_cordon_waits_for_the_second_window_or_for_a_day() {
 }
 
 #[test]
-fn it_applies_to_drift_max_age_and_marks() {
+fn it_applies_to_drift_and_max_age() {
     let never = || fleet().claim("a", |claim| claim.age(days(5)).spec("expireAfter", json!("Never"))).with_job("a", mins(5));
     assert!(!cordons(&never()));
     assert!(cordons(&never().setting("replaceDrifted", json!(true)).old_claim(|claim| claim.drifted_since(days(4)))));
     assert!(cordons(&never().with_derived_age().setting("maxAge", json!("20d")).old_claim(|claim| claim.age(days(18)))));
-    assert!(cordons(&long_lived(by_karpenter().hashed("a", |claim| claim.age(days(11))).with_job("a", mins(5)))));
 }
 
 #[test]
@@ -163,13 +162,9 @@ fn requested(claim: Object) -> Object {
 #[test]
 fn other_nodes_start_beside_a_wait() {
     let waiting = || busy().cordoned(mins(50));
-    let marked = long_lived(by_karpenter().hashed("a", |claim| claim.age(days(11))).with_job("a", mins(5))).cordoned(mins(50));
-    for (fleet, start) in [
-        (waiting().claim("b", |claim| claim), "starting the rotation of NodeClaim b"),
-        (waiting().claim("b", requested), "starting the rotation of NodeClaim b"),
-        (marked.hashed("b", |claim| claim), "marking b"),
-    ] {
-        assert!(only_step(&fleet).detail.starts_with(start) && !check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
+    for fleet in [waiting().claim("b", |claim| claim), waiting().claim("b", requested)] {
+        let is_started = only_step(&fleet).detail.starts_with("starting the rotation of NodeClaim b");
+        assert!(is_started && !check(&fleet).contains(UNCORDONS_A), "{}", check(&fleet));
     }
 }
 
@@ -278,7 +273,7 @@ fn the_wait_has_no_outcome_however_the_node_ends() {
     let waiting = || busy().cordoned(mins(50));
     for fleet in [
         waiting().old_claim(|claim| claim.deleting(mins(1))),
-        waiting().old_claim(|claim| claim.disrupted("Drifted", mins(1))),
+        waiting().old_claim(|claim| claim.condition("DisruptionReason", "True")),
         waiting().without(Kind::NodeClaim, "a"),
         finished().note(keys::ABORT, "a"),
     ] {
@@ -373,13 +368,11 @@ fn only_one_wait_ends_in_a_pass() {
 }
 
 #[test]
-fn a_finished_wait_starts_by_placeholder_and_is_announced_once() {
-    for by in ["Placeholder", "Karpenter"] {
-        let finished = long_lived(due().surge("by", json!(by))).cordoned(mins(50));
-        let steps = decided(&finished, &Config { max_in_flight: Some(1), rehearse: true, ..config() }).steps;
-        assert!(steps["web"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))), "{by}");
-        assert!(!check(&finished).contains("RotationStarted"), "{by}");
-    }
+fn a_finished_wait_gets_its_placeholder_and_is_announced_once() {
+    let finished = long_lived(due()).cordoned(mins(50));
+    let steps = decided(&finished, &Config { max_in_flight: Some(1), rehearse: true, ..config() }).steps;
+    assert!(steps["web"].effects().any(|planned| matches!(planned.effect, Effect::Placeholder(_))));
+    assert!(!check(&finished).contains("RotationStarted"));
 }
 
 #[test]

@@ -1,10 +1,6 @@
 //! A safeguard yields for one node, and says so.
 
-use super::{
-    marks::{budgets, by_karpenter, starts, waiting},
-    recovery::LAST_MOMENT,
-    *,
-};
+use super::{recovery::LAST_MOMENT, *};
 use crate::rotation::blocker_table::BlockerKind::{self, FitsNoNewNode, Paused, QueryFailed, TimeToAct, WorkloadDown};
 
 const OF_A_POOL: [BlockerKind; 3] = [Paused, QueryFailed, TimeToAct];
@@ -38,26 +34,16 @@ fn nodes_that_cannot_be_replaced_do_not_use_up_the_time_of_one_that_can() {
 }
 
 #[test]
-fn only_the_node_that_is_out_of_time_is_marked_and_an_event_names_it() {
-    let fleet = out_of_time(by_karpenter().with_passed_canary().hashed("a", |claim| claim).hashed("b", |claim| claim));
-    assert_eq!(starts(&fleet), "a b");
+fn only_the_node_that_is_out_of_time_is_replaced_and_an_event_names_it() {
+    let ready = out_of_time(surged(mins(5)));
+    let beside = out_of_time(placed(|pod| pod.on("node-b"))).surge("maxSurge", json!(3)).with_passed_canary().claim("c", |claim| claim);
+    assert_eq!(starts(&beside), "placeholder c");
     for (safeguard, reason) in OF_A_POOL.into_iter().zip(["PauseOverridden", "PauseOverridden", "SafeguardYielded"]) {
-        let fleet = troubles::add(fleet.clone(), safeguard);
-        assert_eq!(starts(&fleet), "a", "{safeguard}");
-        assert_step_contains(
-            &fleet,
-            &[
-                reason,
-                &format!("NodeClaim a is replaced although a safeguard ({safeguard}) applies, because it would otherwise risk expiring"),
-            ],
-        );
+        let started = [out_of_time(due()), beside.clone()].map(|fleet| starts(&troubles::add(fleet, safeguard)));
+        assert_eq!(started, ["placeholder a", ""], "{safeguard}");
+        let words = format!("NodeClaim a is replaced although a safeguard ({safeguard}) applies, because it would otherwise risk expiring");
+        assert_step_contains(&troubles::add(ready.clone(), safeguard), &[reason, &words]);
     }
-}
-
-#[test]
-fn the_mark_of_a_node_that_has_time_is_taken_back_while_another_one_has_none() {
-    let fleet = troubles::add(waiting(mins(1)).hashed("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_step_contains(&fleet, &["NodeClaim a: remove the mark"]);
 }
 
 #[test]
@@ -65,14 +51,6 @@ fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
     let fleet = troubles::add(surged(mins(5)).claim("late", |claim| claim.age(LAST_MOMENT)), Paused);
     assert_step_contains(&fleet, &["is blocked (paused)"]);
     assert_step_contains(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
-}
-
-#[test]
-fn drifted_nodes_that_have_time_are_kept_from_karpenter_while_another_one_has_none() {
-    let fleet = out_of_time(by_karpenter().hashed("a", |claim| claim)).setting("driftInWindows", json!(true)).host("x", Object::drifted);
-    let paused = troubles::add(fleet, Paused);
-    assert_step_contains(&paused, &["protect node-x for x"]);
-    assert_eq!(budgets(&only_step(&paused)), ["0"]);
 }
 
 #[test]

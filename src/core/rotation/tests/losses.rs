@@ -1,6 +1,6 @@
 //! No deadline is a reason to destroy data, a Job's work or a majority earlier than Karpenter would.
 
-use super::{marks::starts, recovery::LAST_MOMENT, *};
+use super::{recovery::LAST_MOMENT, *};
 use crate::{
     rotation::blocker_table::BlockerKind,
     view::{Need, Volume},

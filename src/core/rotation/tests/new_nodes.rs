@@ -1,11 +1,6 @@
 //! The proof of a pool's new nodes by their DaemonSets.
 
-use super::{
-    canary::stored,
-    marks::{budgets, by_karpenter, starts},
-    recovery::LAST_MOMENT,
-    *,
-};
+use super::{canary::stored, recovery::LAST_MOMENT, *};
 use crate::stored::canary::Scope;
 
 const DRAINS: &str = "delete claim a";
@@ -31,9 +26,9 @@ fn halted(fleet: Fleet, since: TimeDelta) -> Fleet {
         .canary(json!({"verdict": {"halted": {"at": ago(since), "why": "it fails", "cause": {"daemonSet": agents_since(since)}}}}))
 }
 
-/// Three due nodes, and a first one that has gone.
-fn marking() -> Fleet {
-    ["a", "b", "c"].into_iter().fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(name, |claim| claim))
+/// Three slots, a due node, and a canary that has gone.
+fn with_slots() -> Fleet {
+    due().surge("maxSurge", json!(3)).with_passed_canary()
 }
 
 #[test]
@@ -109,12 +104,9 @@ fn a_daemon_set_without_a_pod_on_the_new_node_holds_the_drain_only_while_its_con
 }
 
 #[test]
-fn it_holds_marks_and_drift_no_longer() {
-    let drifting =
-        by_karpenter().with_passed_canary().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
-    let with_new_node = |fleet: &Fleet, age| running(fleet.clone()).host("new", |claim| claim.age(age));
-    assert_eq!([secs(59), secs(60)].map(|age| starts(&with_new_node(&marking(), age))), ["", "a b c"]);
-    assert_eq!([secs(59), secs(60)].map(|age| budgets(&only_step(&with_new_node(&drifting, age))).concat()), ["0", "3"]);
+fn it_holds_the_next_start_no_longer() {
+    let with_new_node = |age| starts(&running(with_slots()).host("new", |claim| claim.age(age)));
+    assert_eq!([secs(59), secs(60)].map(with_new_node), ["", "placeholder a"]);
 }
 
 #[test]
@@ -145,20 +137,20 @@ fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
 }
 
 #[test]
-fn an_ami_that_turns_bad_after_the_canary_stops_the_marks() {
+fn an_ami_that_turns_bad_after_the_canary_stops_the_starts() {
     let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": agents_since(mins(40))});
     let passed =
-        marking().canary(json!({"verdict": {"passed": pass}})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
+        with_slots().canary(json!({"verdict": {"passed": pass}})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
     let with_bad_node = |age| passed.clone().host("bad", |claim| claim.age(age)).agent("node-bad", "False");
-    assert_eq!([mins(9), mins(10)].map(|age| starts(&with_bad_node(age))), ["a b c", ""]);
+    assert_eq!([mins(9), mins(10)].map(|age| starts(&with_bad_node(age))), ["placeholder a", ""]);
 }
 
 #[test]
 fn the_next_window_tries_one_node_and_so_does_a_corrected_ami() {
-    let failed = |since| halted(marking(), since);
-    assert_eq!([hours(1), hours(1) + secs(1), days(4)].map(|since| starts(&failed(since))), ["", "a", "a"]);
+    let failed = |since| halted(with_slots(), since);
+    assert_eq!([hours(1), hours(1) + secs(1), days(4)].map(|since| starts(&failed(since))), ["", "placeholder a", "placeholder a"]);
     let drifted = |since| starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(since)));
-    assert_eq!([mins(30), mins(29)].map(drifted), ["", "a"]);
+    assert_eq!([mins(30), mins(29)].map(drifted), ["", "placeholder a"]);
 }
 
 /// The attempt that halted the NodePool has been rolled back, and its new node is gone.
@@ -187,15 +179,15 @@ fn a_new_template_or_node_class_gets_a_retry_although_all_nodes_were_drifted_alr
 fn a_retry_that_brings_no_new_node_is_followed_by_another_unless_the_daemon_set_still_fails_on_a_node() {
     let halt = json!({"at": ago(days(4)), "why": "it fails", "cause": {"daemonSet": agents_since(days(4))}});
     let run = json!({"claim": "old", "scope": "daemonSets", "nodes": agents_since(mins(10))});
-    let retried = marking().agent("node-a", "True").canary(json!({"verdict": {"retrying": halt}, "run": run}));
+    let retried = with_slots().agent("node-a", "True").canary(json!({"verdict": {"retrying": halt}, "run": run}));
     let beside_bad_node = retried.clone().host("bad", |claim| claim.age(days(4))).agent("node-bad", "False");
-    assert_eq!([retried, beside_bad_node].map(|fleet| starts(&fleet)), ["a", ""]);
+    assert_eq!([retried, beside_bad_node].map(|fleet| starts(&fleet)), ["placeholder a", ""]);
 }
 
 #[test]
 fn a_halt_ends_when_the_daemon_set_recovers() {
-    let with_agent = |ready| halted(marking(), mins(30)).host("new", |claim| claim.age(mins(30))).agent("node-new", ready);
-    assert_eq!(["False", "True"].map(|ready| starts(&with_agent(ready))), ["", "a"]);
+    let with_agent = |ready| halted(with_slots(), mins(30)).host("new", |claim| claim.age(mins(30))).agent("node-new", ready);
+    assert_eq!(["False", "True"].map(|ready| starts(&with_agent(ready))), ["", "placeholder a"]);
 }
 
 #[test]

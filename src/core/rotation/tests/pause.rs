@@ -1,10 +1,6 @@
 //! The gate `pauseWhile`.
 
-use super::{
-    draining::interrupted,
-    marks::{budgets, by_karpenter, starts, waiting},
-    *,
-};
+use super::{draining::interrupted, *};
 use crate::api::query::QueryResult;
 
 fn seeing(fleet: Fleet, result: QueryResult) -> Fleet {
@@ -32,26 +28,7 @@ fn a_result_or_a_failure_stops_a_start_and_is_reported() {
 }
 
 #[test]
-fn no_mark_is_set_and_waiting_marks_are_taken_back() {
-    let fleet = by_karpenter().hashed("a", |claim| claim);
-    assert_eq!(starts(&seeing(fleet.clone(), QueryResult::Empty)), "a");
-    for closed in [firing, failing] {
-        assert_eq!(starts(&closed(fleet.clone())), "");
-        assert_step_contains(&closed(waiting(mins(1))), &["MarkRemoved"]);
-    }
-}
-
-#[test]
-fn the_budget_for_drift_stays_closed() {
-    let fleet = fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted);
-    assert_eq!(budgets(&only_step(&seeing(fleet.clone(), QueryResult::Empty))), ["1"]);
-    for closed in [firing, failing] {
-        assert_eq!(budgets(&only_step(&closed(fleet.clone()))), ["0"]);
-    }
-}
-
-#[test]
-fn drifted_nodes_that_are_replaced_by_placeholder_wait_too() {
+fn drifted_nodes_wait_too() {
     let fleet = fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
     assert_step_contains(&firing(fleet), &["no rotation can start (paused)"]);
 }
@@ -59,12 +36,12 @@ fn drifted_nodes_that_are_replaced_by_placeholder_wait_too() {
 #[test]
 fn prometheus_is_asked_only_if_something_could_start() {
     let is_asked = |fleet: Fleet| check(&firing(fleet)).contains("the result of pauseWhile");
-    let drifting = || fleet().setting("driftInWindows", json!(true));
+    let drifting = || fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
     assert!(is_asked(due()));
     assert!(is_asked(drifting()));
     assert!(is_asked(due().anchored("a")));
     assert!(!is_asked(fleet()));
-    assert!(!is_asked(by_karpenter()));
+    assert!(!is_asked(fleet().setting("replaceDrifted", json!(true))));
     assert!(!is_asked(due().when(now() + hours(4))));
     assert!(!is_asked(drifting().when(now() + hours(4))));
     assert!(!is_asked(due().note(keys::LAST_ROTATION_AT, ago(mins(1)))));

@@ -139,7 +139,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
     asks node-a, pods on node-a
     asks pods without a node
     web: await-surge: the placeholder's node node-b is also due for replacement, so the placeholder is recreated with the size of a whole node
-      aside: NodePool web: record that due Nodes are tainted | says 
+      aside: NodePool web: record whether Nodes are tainted, and the slow drains | says 
       [begin a]
       [cordon node-a] | instead: clean up
       note that b came for a

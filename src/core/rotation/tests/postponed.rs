@@ -1,9 +1,6 @@
 //! Who gets the reads of a pass that reaches a limit, and what a postponed NodePool still does.
 
-use super::{
-    marks::{budgets, waiting},
-    *,
-};
+use super::*;
 use crate::{
     effect::{Effect, PoolWrite},
     rotation::{
@@ -181,30 +178,18 @@ fn a_pass_ends_if_a_fact_never_arrives() {
 }
 
 #[test]
-fn a_postponed_search_widens_no_drift_budget_and_clears_no_rejection_or_hold() {
+fn a_postponed_search_clears_no_rejection_or_hold() {
     let history = json!(History { held: ["a".into()].into(), ..History::default() });
-    let known = due().note(keys::REJECTIONS, json!({"a": {"kind": "rotation"}}).to_string()).note(keys::HISTORY, history.to_string());
-    let closed = json!([{"nodes": "0", "reasons": ["Drifted"]}]);
-    let fleet = known
-        .with_passed_canary()
-        .setting("driftInWindows", json!(true))
-        .surge("atOnce", json!(3))
-        .note(keys::DRIFT_BUDGETS, closed.to_string());
-    let fleet = fleet.change(Kind::NodePool, "web", |pool| pool.spec("disruption", json!({"budgets": closed})));
-    let fleet = fleet.host("drifted", Object::drifted);
-    let outcome = |lists| {
-        let step = &with_lists(&fleet, lists).steps["web"];
-        (step.opening.is_some(), format!("{:?}", step.before).contains(keys::REJECTIONS))
-    };
-    assert_eq!([outcome(9), outcome(0)], [(true, true), (false, false)]);
+    let fleet = due().note(keys::REJECTIONS, json!({"a": {"kind": "rotation"}}).to_string()).note(keys::HISTORY, history.to_string());
+    let clears = |lists| format!("{:?}", with_lists(&fleet, lists).steps["web"].before).contains(keys::REJECTIONS);
+    assert_eq!([9, 0].map(clears), [true, false]);
     assert_eq!(with_lists(&fleet, 0).steps["web"].assessment.held, 1);
 }
 
 #[test]
-fn a_nodepool_whose_rotations_cannot_be_checked_stops_karpenter_and_fails_the_pass() {
-    let step = &with_lists(&waiting(mins(1)).setting("driftInWindows", json!(true)), 0).steps["web"];
-    assert_eq!(budgets(step), ["0"]);
-    assert!(format!("{:?}", step.before).contains("Unmark"));
+fn a_nodepool_whose_rotations_cannot_be_checked_drains_nothing_and_fails_the_pass() {
+    let step = &with_lists(&surged(mins(5)), 0).steps["web"];
+    assert_eq!((step.action, step.effects().count()), (Action::Undecided, 0));
     assert!(step.error.as_ref().is_some_and(|error| error.ends_with("no lists left")));
 }
 

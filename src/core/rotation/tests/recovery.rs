@@ -1,9 +1,6 @@
 //! The wait for moved Pods, the protection of workloads that aren't back, and budgets that nodes in flight share.
 
-use super::{
-    marks::{budgets, by_karpenter, launching, starts, waiting},
-    *,
-};
+use super::{counts::counted, *};
 use crate::view::Need;
 
 /// The age at which the time that is left is just enough for one node.
@@ -14,57 +11,42 @@ fn the_workloads_of_a_node_are_counted_before_its_deletion() {
     assert_in_order(&surged(mins(5)).serving("node-a").serving("node-x"), keys::MOVED, "delete claim a");
 }
 
-#[test]
-fn they_are_counted_again_until_karpenter_drains_the_node() {
-    let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 1]]});
-    let counted = launching(mins(2)).serving("node-a").note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
-    assert_eq!([counted.clone(), counted.serving("node-a")].map(|fleet| check(&fleet).contains(keys::MOVED)), [false, true]);
+/// The replacement of `a` is Ready. When its rotation began, `db` had so many Ready Pods.
+fn counted_at(pods: usize) -> Fleet {
+    surged(mins(5)).moved(
+        "web",
+        "drains",
+        json!({"a": {"since": ago(mins(5)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], pods]]}}),
+    )
 }
 
-/// Karpenter can start its drain between the list of the node's Pods and the list of the workload's Pods.
+#[test]
+fn they_are_counted_again_before_the_drain() {
+    let one = counted_at(1).serving("node-a");
+    assert_eq!([one.clone(), one.serving("node-a")].map(|fleet| counted(&fleet, "a")), ["db 1", "db 2"]);
+}
+
+/// Anyone can evict a Pod between the list of the node's Pods and the list of the workload's Pods.
 #[test]
 fn a_pod_that_is_evicted_between_two_lists_is_counted_as_ready_before_the_drain() {
-    let elsewhere = launching(secs(5)).mostly_elsewhere();
+    let elsewhere = surged(mins(5)).mostly_elsewhere();
     let pod = format!("db-{}", elsewhere.objects.len());
     let before = elsewhere.serving("node-a");
     let after = before.clone().change(Kind::Pod, &pod, |pod| pod.deleting(secs(0)));
     let (mut view, _) = read(&before, &config());
-    let undisturbed = decide(&before, &view, &config()).steps["web"].before.clone();
+    let undisturbed = decide(&before, &view, &config()).steps["web"].running.clone();
     assert!(format!("{undisturbed:?}").contains(keys::MOVED));
 
     let workloads = std::mem::take(&mut view.facts.pods_of).into_keys().map(Need::PodsOf).collect();
     after.answer(&mut view, &workloads);
-    assert_eq!(decide(&before, &view, &config()).steps["web"].before, undisturbed);
-}
-
-/// Or it can start between the list of NodeClaims and the list of the node's Pods.
-#[test]
-fn a_pod_that_is_evicted_before_the_first_count_is_counted_too() {
-    let elsewhere = launching(secs(5)).mostly_elsewhere();
-    let pod = format!("db-{}", elsewhere.objects.len());
-    let before = elsewhere.serving("node-a");
-    let scaled_down = before.clone().change(Kind::Pod, &pod, |pod| pod.deleting(secs(0)));
-    let evicted = scaled_down.clone().change(Kind::Pod, &pod, |pod| pod.condition("DisruptionTarget", "True"));
-    let writes = |fleet: &Fleet| decide(fleet, &read(fleet, &config()).0, &config()).steps["web"].before.clone();
-    assert_eq!(writes(&evicted), writes(&before));
-    assert_ne!(writes(&scaled_down), writes(&before));
-}
-
-/// Or after all lists, but before the pass decides.
-#[test]
-fn pods_that_are_created_while_the_pass_reads_count_as_moved() {
-    let since = |fleet: Fleet| super::canary::record(&fleet.serving("node-a")).drains["a"].since;
-    assert_eq!(since(launching(secs(40))), now() - secs(40));
-    assert_eq!(since(launching(mins(9))), now() - mins(3));
+    assert_eq!(decide(&before, &view, &config()).steps["web"].running, undisturbed);
 }
 
 #[test]
-fn a_recount_after_an_eviction_keeps_the_workload_and_its_count() {
-    let drained = json!({"since": ago(mins(2)), "first": true, "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
-    let counted = launching(mins(2)).note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
-    for evicted in [counted.clone(), counted.serving("node-a")] {
-        assert!(!check(&evicted).contains(keys::MOVED));
-    }
+fn a_recount_after_an_eviction_keeps_the_higher_count() {
+    let evicted = counted_at(5).serving("node-a").mostly_elsewhere();
+    assert_step_contains(&evicted, &["delete claim a"]);
+    assert_eq!(counted(&evicted, "a"), "db 5");
 }
 
 #[test]
@@ -101,7 +83,6 @@ fn a_workload_whose_pods_cannot_be_read_is_not_reported_as_recovered() {
 #[test]
 fn a_ready_pod_holds_its_node_in_every_pool_until_the_last_moment() {
     assert_step_contains(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db has not recovered"]);
-    assert_step_contains(&by_karpenter().hashed("a", |claim| claim).half_down(), &["web: idle:", "NodeHeld"]);
     for grace in [json!("1h"), Value::Null] {
         let aged = |fleet: Fleet, age| fleet.old_claim(|claim| claim.age(age).spec("terminationGracePeriod", grace.clone()));
         let one_of_five_down = |fleet: Fleet| fleet.half_down().mostly_elsewhere().drained("other", 5, overdue());
@@ -123,18 +104,6 @@ fn each_of_many_workloads_of_a_drain_holds_its_nodes() {
 }
 
 #[test]
-fn a_mark_stays_only_while_the_pod_is_young_and_most_are_ready_and_the_first_node_is_through() {
-    let is_taken_back = |others: usize, age, entry| {
-        let fleet = (0..others).fold(waiting(mins(1)).serving("node-a"), |fleet, _| fleet.serving("node-x"));
-        check(&fleet.unready("node-y", age).drained("web", others + 2, entry)).contains("MarkRemoved")
-    };
-    assert!(!is_taken_back(3, secs(119), just_gone()));
-    assert!(is_taken_back(3, mins(2), just_gone()));
-    assert!(is_taken_back(0, secs(5), just_gone()));
-    assert!(is_taken_back(3, secs(5), json!({"ended": ago(mins(1)), "first": true})));
-}
-
-#[test]
 fn a_due_node_with_only_unready_pods_goes_first() {
     let fleet = due().claim("b", |claim| claim.age(days(7))).unready("node-a", mins(20));
     assert_eq!(starts(&fleet), "placeholder b");
@@ -142,41 +111,23 @@ fn a_due_node_with_only_unready_pods_goes_first() {
 }
 
 #[test]
-fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
-    let fleet = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
-    let step = decided(&fleet, &config()).steps.remove("web").unwrap();
-    assert_eq!(budgets(&step), ["0"]);
-    assert_step_contains(&fleet, &["protect node-a for a"]);
-}
-
-#[test]
-fn the_budget_closes_for_the_pass_that_cancels_the_rotation_of_a_drifted_node() {
-    let held = |since| {
-        let drifted = surged(since).setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).old_claim(Object::drifted);
-        budgets(&decided(&drifted.with_passed_canary().half_down(), &config()).steps["web"]).concat()
-    };
-    assert_eq!([mins(5), mins(16)].map(held), ["2", "0"]);
-}
-
-#[test]
 fn nodes_are_replaced_together_only_if_their_budget_allows_all_their_pods() {
-    let fleet = by_karpenter().with_passed_canary();
-    let fleet = ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, |claim| claim));
-    let sharing = fleet.serving("node-a").serving("node-b").mostly_elsewhere();
-    assert_eq!(starts(&sharing.clone().allowing(1)), "a c");
-    assert_eq!(starts(&sharing.allowing(2)), "a b c");
+    let sharing = due().claim("c", |claim| claim).beside_drain("b").serving("node-a").serving("node-b").mostly_elsewhere();
+    assert_eq!([1, 2].map(|allowed| starts(&sharing.clone().allowing(allowed))), ["placeholder c", "placeholder a"]);
 }
 
 #[test]
 fn a_pass_looks_past_many_nodes_of_one_age_that_share_a_budget() {
     let node = |fleet: Fleet, place: usize| {
         let name = format!("n{place:03}");
-        let fleet = fleet.hashed(&name, |claim| claim);
+        let fleet = fleet.claim(&name, |claim| claim.spec("expireAfter", json!("Never")));
         if place < 120 { fleet.serving(&format!("node-{name}")) } else { fleet }
     };
-    let fleet = (0..140).fold(by_karpenter().with_passed_canary(), node).allowing(1);
-    let marked = |minute| starts(&fleet.when(now() + mins(minute))).split(' ').count();
-    assert_eq!([0, 1, 2].map(marked), [3, 3, 3]);
+    let fleet = (0..140).fold(fleet().beside_drain("x").serving("node-x"), node).allowing(1);
+    for minute in 0..3 {
+        let started = starts(&fleet.when(now() + mins(minute)));
+        assert!(started.as_str() >= "placeholder n120", "minute {minute}: {started}");
+    }
 }
 
 #[test]
@@ -189,16 +140,6 @@ fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
 #[test]
 fn a_record_that_cannot_be_read_is_reported_and_stops_nothing() {
     assert_step_contains(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
-}
-
-#[test]
-fn the_budget_for_the_first_node_leaves_room_beside_nodes_that_use_it() {
-    let lost = |fleet: Fleet| fleet.host("lost", |claim| claim).change(Kind::Node, "node-lost", |node| node.condition("Ready", "Unknown"));
-    let draining = |fleet: Fleet| fleet.host("going", |claim| claim.deleting(mins(1)));
-    let drifting = by_karpenter().setting("driftInWindows", json!(true)).host("x", Object::drifted);
-    let marked = waiting(mins(1)).setting("driftInWindows", json!(true));
-    let budget = |fleet: Fleet| budgets(&only_step(&fleet)).concat();
-    assert_eq!([drifting.clone(), lost(drifting.clone()), draining(drifting), draining(marked)].map(budget), ["1", "2", "1", "2"]);
 }
 
 #[test]
@@ -235,14 +176,6 @@ fn a_finished_drain_frees_its_slot_while_another_drain_moves_the_same_workload()
     let both =
         draining.serving("node-z").unready("node-x", mins(3)).moved("web", "drains", json!({"y": entry(mins(5)), "x": entry(mins(4))}));
     assert_eq!(starts(&both), "placeholder a");
-}
-
-#[test]
-fn a_drain_whose_pod_is_late_takes_one_more_node_from_the_budget_for_drift() {
-    let drifting =
-        by_karpenter().setting("driftInWindows", json!(true)).with_passed_canary().host("x", |claim| claim.age(days(1)).drifted());
-    let draining = drifting.host("old", |claim| claim.deleting(mins(3))).mostly_elsewhere().drained("web", 4, json!({}));
-    assert_eq!([secs(119), mins(2)].map(|age| budgets(&only_step(&draining.clone().unready("node-y", age))).concat()), ["3", "2"]);
 }
 
 #[test]

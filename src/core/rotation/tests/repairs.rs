@@ -1,9 +1,6 @@
 //! Nodes that passes can't replace: what a pass stores about them, and which remedy works.
 
-use super::{
-    marks::{by_karpenter, starts},
-    *,
-};
+use super::*;
 use crate::{
     effect::{ClaimWrite, Effect},
     rotation::{
@@ -47,14 +44,6 @@ fn a_node_that_is_no_longer_due_or_is_draining_needs_no_repair() {
     for fleet in [due().old_claim(|claim| claim.age(days(1))), due().old_claim(|claim| claim.deleting(mins(1)))] {
         assert_eq!(repairs(&fleet.old_claim(failed_twice)), [""; 0]);
     }
-}
-
-#[test]
-fn by_karpenter_marks_a_node_whose_placeholder_got_no_node_even_at_its_last_chance() {
-    let last_chance = by_karpenter().hashed("a", |claim| failed_twice(claim).age(days(13)));
-    assert_eq!(starts(&last_chance), "a");
-    let mark_failed_too = last_chance.old_claim(|claim| claim.note(keys::RETRY_COUNT, "3"));
-    assert_eq!(starts(&mark_failed_too), "placeholder a");
 }
 
 #[test]

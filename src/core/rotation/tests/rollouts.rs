@@ -1,9 +1,6 @@
 //! Pods that move by a rollout of their Deployment.
 
-use super::{
-    marks::{by_karpenter, starts},
-    *,
-};
+use super::*;
 use crate::{
     api::deployment::Deployment,
     effect::{DeploymentWrite, Effect, Fresh, Verdict, apply},
@@ -224,18 +221,6 @@ fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
     assert_eq!(patch.to_value()["spec"], json!({"template": {"metadata": {"annotations": {keys::MOVED_AT: null}}}}));
     let deployed = json!({"spec": {"template": {"spec": {"containers": [{"image": "new"}]}}}});
     assert_eq!(restore(rolling(mins(16)).deployment(deployed)), Verdict::Already);
-}
-
-#[test]
-fn with_marks_such_a_node_is_replaced_by_placeholder_as_long_as_its_last_window_has_the_time() {
-    let pool = |age, count: usize| {
-        let names = (0..count).map(|index| format!("n{index:02}"));
-        names.fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(&name, |claim| claim.age(age)).opting_in(&name))
-    };
-    assert_eq!(starts(&pool(days(6), 12)), "placeholder n00");
-    assert_eq!(starts(&pool(days(13), 3)), "placeholder n00");
-    assert_eq!(starts(&pool(days(13), 12)), "n00 n01 n02");
-    assert_step_contains(&pool(days(13), 12), &["RolloutsDoNotFit"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A capacity shortage in zone `a` of a NodePool with several slots.
 
-use super::{launches::launched, marks::starts, *};
+use super::{launches::launched, *};
 
 fn slots(fleet: Fleet) -> Fleet {
     fleet.surge("maxSurge", json!(3))

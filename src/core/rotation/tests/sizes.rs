@@ -3,14 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::{
-    rotation::methods::drift::guard,
-    stored::{
-        anchors::{self, Anchor},
-        history,
-        marks::{self, Marks},
-        moved, rejections,
-    },
+use crate::stored::{
+    anchors::{self, Anchor},
+    history, moved, rejections,
+    slow_drains::{self, SlowDrain, SlowDrains},
 };
 
 /// `TotalAnnotationSizeLimitB` in `k8s.io/apimachinery/pkg/api/validation/objectmeta.go`.
@@ -30,11 +26,9 @@ fn bytes(value: &impl serde::Serialize) -> usize {
 #[test]
 fn the_size_limits_of_all_annotations_fit_into_one_nodepool() {
     let time = ago(mins(1));
-    let mark = json!({
-        "uid": "u".repeat(36), "due": "blackout", "at": time, "deadline": time, "ordered": true, "launchFailed": time, "begun": time,
-        "deleted": time, "reason": "Underutilized",
-    });
-    let marks: Marks = typed(&json!({"claims": BTreeMap::from_iter(names(marks::MOST).map(|name| (name, &mark)))}));
+    let drain: SlowDrain =
+        typed(&json!({"reason": "Placeholder", "uid": "u".repeat(36), "due": "blackout", "begun": time, "deleted": time}));
+    let slow = SlowDrains { claims: names(slow_drains::MOST).map(|name| (name, drain.clone())).collect(), tainted: false };
     let anchor = |claim| -> Anchor {
         typed(&json!({
             "claim": claim, "state": "draining", "drainingAt": time, "surgeWait": "1h59m59s", "surgePath": "provisioned",
@@ -42,11 +36,11 @@ fn the_size_limits_of_all_annotations_fit_into_one_nodepool() {
         }))
     };
     let sizes = [
-        ("marks", bytes(&marks)),
+        ("marks", bytes(&slow)),
         // A slot has either a rotation or a cooldown, which is shorter.
         ("further-rotations", bytes(&Vec::from_iter(names(anchors::MOST).map(anchor)))),
         ("abort", bytes(&Vec::from_iter(names(anchors::MOST)))),
-        ("moved-workloads", moved::BYTES + bytes(&Vec::from_iter(names(guard::MOST)))),
+        ("moved-workloads", moved::BYTES),
         ("history", history::MOST_BYTES),
         ("rejections", rejections::MOST_BYTES),
     ];
@@ -58,6 +52,6 @@ fn the_size_limits_of_all_annotations_fit_into_one_nodepool() {
 fn the_entries_of_drains_count_toward_the_limit_of_their_record() {
     let drained =
         json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", null], 1]], "first": true, "ended": ago(mins(1))});
-    let record: moved::Moved = typed(&json!({"drains": BTreeMap::from_iter(names(marks::MOST).map(|name| (name, &drained)))}));
+    let record: moved::Moved = typed(&json!({"drains": BTreeMap::from_iter(names(slow_drains::MOST).map(|name| (name, &drained)))}));
     assert!(bytes(&record) + record.room() <= moved::BYTES, "{} bytes, and room for {}", bytes(&record), record.room());
 }

@@ -1,6 +1,6 @@
 //! A node is held if the scheduler would not place its Pod again, and only if that is certain.
 
-use super::{marks::starts, recovery::LAST_MOMENT, *};
+use super::{recovery::LAST_MOMENT, *};
 
 const POD: &str = "spread-node-a";
 

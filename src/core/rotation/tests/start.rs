@@ -1,6 +1,7 @@
 //! Starts: no anchor, every gate open.
 
-use super::*;
+use super::{weights::sized, *};
+use crate::rotation::{blocker_table::BlockerKind, context::Config};
 
 #[test]
 fn a_due_claim_and_open_gates_start_a_rotation() {
@@ -176,4 +177,26 @@ fn several_pods_with_a_windows_address_get_a_whole_node_and_the_one_address_that
     };
     assert_eq!(placeholder(3), (1, Some(keys::WHOLE_NODE.to_owned())));
     assert_eq!(placeholder(1), (1, None));
+}
+
+#[test]
+fn a_node_that_keeps_failing_goes_behind_the_others_until_its_last_chance() {
+    let failed = |retries| due().claim("b", |claim| claim).old_claim(|claim| claim.failed(hours(2)).note(keys::RETRY_COUNT, retries));
+    let last_chance = failed("2").old_claim(|claim| claim.age(days(13)));
+    assert_eq!([failed("1"), failed("2"), last_chance].map(|fleet| starts(&fleet)), ["placeholder a", "placeholder b", "placeholder a"]);
+}
+
+#[test]
+fn a_start_needs_room_for_a_whole_node_beside_one_that_still_drains() {
+    let beside = due().beside_drain("x").old_claim(sized).change(Kind::NodeClaim, "x", sized);
+    let limited = |cpu: &str| starts(&beside.clone().limits(json!({"cpu": cpu}), json!({"cpu": "4"})));
+    assert_eq!(["12", "11"].map(limited), ["placeholder a", ""]);
+}
+
+#[test]
+fn a_start_without_a_slot_in_the_cluster_leaves_the_rotation_in_flight_alone() {
+    let fleet = due().beside_drain("x").other_pool("api", days(8));
+    let step = &decided(&fleet, &Config { max_in_flight: Some(2), ..config() }).steps["web"];
+    assert_eq!((step.action, &step.start, step.running.len()), (Action::AwaitDrain, &None, 1));
+    assert_eq!(step.assessment.gates.last().map(|gate| gate.kind), Some(BlockerKind::MaxInFlight));
 }

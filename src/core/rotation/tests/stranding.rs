@@ -1,10 +1,6 @@
 //! Pods that could run nowhere after a drain.
 
-use super::{
-    marks::{by_karpenter, starts},
-    recovery::LAST_MOMENT,
-    *,
-};
+use super::{recovery::LAST_MOMENT, *};
 use crate::{
     rotation::{
         blocker_table::BlockerKind,
@@ -177,10 +173,10 @@ fn its_workload_is_watched_but_counts_toward_no_halt() {
 }
 
 #[test]
-fn it_holds_nothing_if_it_allows_its_eviction_and_its_node_never_gets_a_mark() {
-    let free = by_karpenter().hashed("a", |claim| claim);
+fn it_holds_nothing_if_it_allows_its_eviction() {
+    let free = due();
     let pinned = pinned_by(free.clone(), term(keys::HOSTNAME_LABEL, "In", &["node-a"]));
-    assert_eq!([&free, &pinned].map(starts), ["a", ""]);
+    assert_eq!([&free, &pinned].map(starts), [STARTS_A, ""]);
     for (case, fleet) in [
         ("annotated", pinned.clone().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, keys::BY_EVICTION))),
         ("requested", pinned.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),

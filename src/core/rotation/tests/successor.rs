@@ -1,9 +1,8 @@
 //! The move of a NodePool's Pods to its successor.
 
-use super::{marks::by_karpenter, rollouts::assert_silent_about, *};
+use super::{rollouts::assert_silent_about, *};
 use crate::{
-    api::budget::{self, Nodes},
-    effect::{Effect, PlaceholderWrite, PoolWrite},
+    effect::{Effect, PlaceholderWrite},
     pods::required_terms,
     rotation::tests::recovery::LAST_MOMENT,
     view::Volume,
@@ -81,19 +80,13 @@ fn a_successor_that_can_take_no_pods_is_a_gate_that_names_the_cause() {
 }
 
 #[test]
-fn each_node_gets_a_placeholder_and_karpenter_none_to_replace() {
+fn a_node_that_would_fall_back_gets_a_placeholder_and_so_does_a_drifted_one() {
     let falling_back = due().surge("forcefulFallback", json!({"enabled": true})).old_claim(|claim| claim.age(LAST_MOMENT));
-    let drifted = fleet().setting("driftInWindows", json!(true)).claim("a", |claim| claim.age(days(1)).drifted());
-    for fleet in [by_karpenter().hashed("a", |claim| claim), falling_back, drifted.clone()] {
+    let drifted = fleet().claim("a", |claim| claim.age(days(1)).drifted());
+    for fleet in [falling_back, drifted] {
         assert_silent_about(&fleet, &[STARTS]);
-        assert_step_contains(&moving(fleet), &[STARTS]);
+        assert_step_contains(&moving(fleet.setting("replaceDrifted", json!(true))), &[STARTS]);
     }
-    let step = decided(&moving(drifted), &config()).steps.remove("web").unwrap();
-    let budgets = step.writes().filter_map(|planned| match &planned.effect {
-        Effect::Pool(_, PoolWrite::Budgets { entries }) => Some(entries.clone()),
-        _ => None,
-    });
-    assert_eq!(Vec::from_iter(budgets), [[budget::for_drift(Nodes::Count(0))]]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Due nodes are tainted, so that a moved Pod doesn't land on the node that is drained next.
 
-use super::*;
+use super::{weights::sized, *};
 use crate::effect::{ClaimWrite, Effect, Fresh, NodeWrite, PoolWrite, Verdict, apply};
 
 /// Returns the changes of taints, such as `+node-a` or `-node-b`.
@@ -26,16 +26,6 @@ fn the_nodes_that_are_replaced_last_are_spared_until_two_are_free() {
     assert_eq!(taints(&tainted(four.clone(), "node-d")), "+node-a +node-b -node-d");
     assert_eq!(taints(&four.clone().host("young", |claim| claim)), "+node-a +node-b +node-c");
     assert_eq!(taints(&four.host("young", |claim| claim.condition("Initialized", "False"))), "+node-a +node-b");
-}
-
-#[test]
-fn no_node_is_spared_while_karpenter_replaces() {
-    let three =
-        |fleet: Fleet, change: fn(Object) -> Object| ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, change));
-    assert_eq!(taints(&three(marks::by_karpenter(), |claim| claim)), "+node-a +node-b +node-c");
-    let in_windows = fleet().setting("driftInWindows", json!(true));
-    assert_eq!(taints(&three(in_windows.clone(), Object::drifted)), "+node-a +node-b +node-c");
-    assert_eq!(taints(&three(in_windows, |claim| claim)), "+node-a");
 }
 
 #[test]
@@ -75,7 +65,6 @@ fn with_one_slot_due_nodes_are_tainted_unless_only_one_is_due() {
 
 #[test]
 fn no_node_is_tainted_outside_the_window_or_at_the_limits() {
-    let sized = |claim: Object| claim.status("capacity", json!({"cpu": "4"}));
     let full = due().old_claim(sized).claim("b", sized).limits(json!({"cpu": "8"}), json!({"cpu": "8"}));
     assert_eq!(taints_beside_free_nodes(&full), "");
     assert_eq!(taints_beside_free_nodes(&guards::two().when(at("2026-12-02T07:00:00Z"))), "");
@@ -135,30 +124,43 @@ fn a_cooldown_a_hold_a_wait_for_jobs_and_a_stuck_drain_leave_no_taint() {
 }
 
 #[test]
-fn the_taints_are_written_before_the_placeholder_a_mark_and_a_deletion() {
+fn the_taints_are_written_before_the_placeholder_and_a_deletion() {
     let is_taint_first = |fleet: &Fleet, is_move: fn(&Effect) -> bool| {
         let writes = Vec::from_iter(only_step(&fleet.clone().with_free_nodes()).writes().map(|planned| planned.effect.clone()));
         let last_taint = writes.iter().rposition(|effect| matches!(effect, Effect::Node(_, NodeWrite::Taint { is_due: true })));
         last_taint.unwrap() < writes.iter().position(is_move).unwrap()
     };
     assert!(is_taint_first(&guards::two(), |effect| matches!(effect, Effect::Placeholder(_))));
-    let marking = marks::by_karpenter().hashed("a", |claim| claim).hashed("b", |claim| claim);
-    assert!(is_taint_first(&marking, |effect| matches!(effect, Effect::Claim(_, ClaimWrite::Mark { .. }))));
     let draining = surged(mins(5)).claim("c", |claim| claim);
     assert!(is_taint_first(&draining, |effect| matches!(effect, Effect::Claim(_, ClaimWrite::Delete { .. }))));
 }
 
 #[test]
-fn drifted_nodes_are_tainted_only_while_the_budget_is_open() {
-    let drifted = |name: &'static str| move |fleet: Fleet| fleet.host(name, |claim| claim.age(days(1)).drifted());
-    let drifting = drifted("y")(drifted("x")(marks::by_karpenter().setting("driftInWindows", json!(true))));
-    assert_eq!(taints_beside_free_nodes(&drifting), "+node-x +node-y");
-    assert_eq!(taints_beside_free_nodes(&tainted(drifting, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
+fn drifted_nodes_are_tainted_only_while_they_are_replaced() {
+    let drifted = ["x", "y"].into_iter().fold(fleet(), |fleet, name| fleet.claim(name, |claim| claim.age(days(1)).drifted()));
+    assert_eq!(taints_beside_free_nodes(&drifted), "");
+    let replacing = drifted.setting("replaceDrifted", json!(true));
+    assert_eq!(taints_beside_free_nodes(&replacing), "+node-x +node-y");
+    assert_eq!(taints_beside_free_nodes(&tainted(replacing, "node-x").note(keys::LAST_FAILURE_AT, ago(mins(1)))), "-node-x");
+}
+
+#[test]
+fn a_node_that_has_lost_its_claim_loses_the_taint() {
+    let without_claim = tainted(due().with_free_nodes(), "node-a").without(Kind::NodeClaim, "a");
+    assert_eq!([&without_claim, &without_claim.clone().ungoverned()].map(taints), ["-node-a"; 2]);
+    assert_eq!(taints(&without_claim.change(Kind::Node, "node-a", |node| node.deleting(mins(1)))), "");
+}
+
+#[test]
+fn a_taint_is_removed_although_the_nodepool_has_lost_its_annotations_and_its_policy() {
+    let ungoverned = tainted(due().ungoverned(), "node-a");
+    assert_eq!(taints(&ungoverned), "-node-a");
+    assert_eq!(decided(&ungoverned, &config()).sweep, []);
 }
 
 /// `a` drains, and `b` and `c` are due. Each has 4 cpu.
 fn one_of_three_draining() -> Fleet {
-    let three = ["a", "b", "c"].into_iter().fold(fleet(), |fleet, name| fleet.hashed(name, |claim| claim));
+    let three = ["a", "b", "c"].into_iter().fold(fleet(), |fleet, name| fleet.claim(name, sized));
     three.with_draining_anchor("a", mins(1)).old_claim(|claim| claim.state("draining").deleting(mins(1)))
 }
 
@@ -166,6 +168,12 @@ fn one_of_three_draining() -> Fleet {
 fn a_freeze_during_a_drain_prevents_new_taints() {
     assert_eq!(taints_beside_free_nodes(&one_of_three_draining()), "+node-b +node-c");
     assert_eq!(taints_beside_free_nodes(&one_of_three_draining().note(keys::FREEZE, ago(-hours(1)))), "");
+}
+
+#[test]
+fn the_room_of_a_node_that_still_drains_brings_no_taint() {
+    let limited = |cpu: &str| taints_beside_free_nodes(&one_of_three_draining().limits(json!({"cpu": cpu}), json!({"cpu": "8"})));
+    assert_eq!(["12", "16"].map(limited), ["", "+node-b +node-c"]);
 }
 
 #[test]
@@ -177,7 +185,7 @@ fn the_taints_stay_while_a_rotation_fills_the_limits() {
 #[test]
 fn the_nodepool_records_a_taint_that_is_being_removed_so_that_the_next_pass_checks_it() {
     let is_recorded =
-        |fleet: Fleet| only_step(&fleet).writes().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Record(_))));
+        |fleet: Fleet| only_step(&fleet).writes().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::SlowDrains { .. })));
     let young = || fleet().host("b", |claim| claim);
     assert_eq!([young(), tainted(young(), "node-b")].map(is_recorded), [false, true]);
 }

@@ -2,7 +2,6 @@
 
 use super::{
     canary::{after_pass, record, stored},
-    marks::{budgets, by_karpenter, starts},
     recovery::LAST_MOMENT,
     *,
 };
@@ -48,18 +47,16 @@ fn a_new_node_whose_pods_cannot_be_read_ends_no_halt() {
 }
 
 #[test]
-fn no_node_drifts_while_a_broken_workload_cannot_be_read() {
-    let drifting = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
-    let unread = drifting.unable_to_read(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))));
-    assert_eq!(budgets(&decided(&unread, &config()).steps["web"]), ["0"]);
+fn no_drifted_node_starts_while_a_broken_workload_cannot_be_read() {
+    let drifted = fleet().setting("replaceDrifted", json!(true)).host("a", Object::drifted);
+    let unread = drifted.clone().half_down().unable_to_read(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))));
+    assert_eq!([drifted, unread].map(|fleet| decided(&fleet, &config()).steps["web"].start.is_some()), [true, false]);
 }
 
 #[test]
-fn drifted_nodes_whose_pdbs_are_unknown_are_replaced_one_at_a_time() {
-    let drifting =
-        by_karpenter().with_passed_canary().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
-    assert_eq!(budgets(&only_step(&drifting)), ["3"]);
-    assert_eq!(budgets(&only_step(&drifting.unable_to_read(pods_on("node-x")))), ["1"]);
+fn a_node_in_flight_whose_pods_are_unknown_may_need_all_of_a_pdb() {
+    let beside = due().beside_drain("x").serving("node-a").mostly_elsewhere().allowing(1);
+    assert_eq!([beside.clone(), beside.unable_to_read(pods_on("node-x"))].map(|fleet| starts(&fleet)), ["placeholder a", ""]);
 }
 
 #[test]

@@ -1,9 +1,6 @@
 //! Pods whose owners let a rotation evict them, and the advice for those that hold their nodes.
 
-use super::{
-    marks::{by_karpenter, starts},
-    *,
-};
+use super::*;
 use crate::{
     effect::{Effect, Fresh, Verdict, apply},
     rotation::context::Config,
@@ -21,7 +18,6 @@ fn a_protected_pod_that_has_opted_in_holds_no_node_and_loses_its_protection_afte
     assert_eq!(action(&due().opting_in_to_drains("a")), STARTS);
     assert!(!check(&placed(|pod| pod).opting_in_to_drains("a")).contains(UNPROTECT));
     assert_in_order(&surged(mins(5)).opting_in_to_drains("a"), "delete claim a", UNPROTECT);
-    assert_eq!(starts(&by_karpenter().with_passed_canary().hashed("a", |claim| claim).opting_in_to_drains("a")), "placeholder a");
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use super::{
     canary::{after_pass, record},
-    marks::starts,
     *,
 };
 use crate::stored::{
@@ -390,14 +389,17 @@ fn without_a_known_scale_the_watch_lasts_while_a_pod_may_be_missing() {
 }
 
 #[test]
-fn no_more_nodes_are_marked_than_the_record_has_room_for_if_their_pods_have_just_become_ready() {
-    let mut fleet = marks::by_karpenter().with_passed_canary().surge("atOnce", json!(9)).budget("9");
-    for node in ["a", "b", "c", "d", "e", "f"] {
-        fleet = fleet.hashed(node, |claim| claim);
-        for index in 0..30 {
-            fleet = fleet.running(&format!("{node}{index:0>200}"), &format!("node-{node}"), |pod| pod.ready_for(mins(1)));
-        }
-    }
-    assert_eq!(marks::starts(&fleet), "a b c d");
-    assert!(record(&fleet).drains.values().all(|drained| drained.workloads.len() == 30));
+fn no_more_nodes_start_than_the_record_has_room_for_if_their_pods_have_just_become_ready() {
+    let with_workloads = |fleet: Fleet, node: &str, count| {
+        let run =
+            |fleet: Fleet, index| fleet.running(&format!("{node}{index:0>200}"), &format!("node-{node}"), |pod| pod.ready_for(mins(1)));
+        (0..count).fold(fleet.claim(node, |claim| claim), run)
+    };
+    let beside = |count| {
+        let first = with_workloads(fleet(), "x", count);
+        let drains = json!(record(&first).drains);
+        with_workloads(first, "a", 30).beside_drain("x").moved("web", "drains", drains)
+    };
+    assert_eq!([90, 120].map(|count| starts(&beside(count))), ["placeholder a", ""]);
+    assert_eq!(record(&beside(90)).drains["a"].workloads.len(), 30);
 }

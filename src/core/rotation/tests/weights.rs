@@ -139,6 +139,13 @@ fn a_retry_leaves_out_higher_weights_unless_only_they_have_room() {
 }
 
 #[test]
+fn a_retry_keeps_a_higher_weight_if_a_required_label_excludes_the_lower_one() {
+    let retry = beside(full(), "spot", HIGHER).old_claim(|claim| claim.failed(hours(1)));
+    let other_architecture = json!({"requirements": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["riscv64"]}]});
+    assert_eq!([retry.clone(), with_template(retry, "rest", other_architecture)].map(|fleet| named(&fleet)), ["web rest", "web spot rest"]);
+}
+
+#[test]
 fn all_but_the_lowest_weight_is_preferred_above_the_zone() {
     let preferences = |fleet: Fleet| {
         let affinity = placeholder(&as_in_readme(fleet)).unwrap().spec.unwrap().affinity.unwrap().node_affinity.clone().unwrap();

@@ -1,10 +1,6 @@
-//! The look at a service before each start, mark and drain.
+//! The look at a service before each start and drain.
 
-use super::{
-    marks::{by_karpenter, starts, waiting},
-    recovery::LAST_MOMENT,
-    *,
-};
+use super::{recovery::LAST_MOMENT, *};
 use crate::{effect::Effect, view::Need};
 
 /// One Pod of `db` is on the node `a`, so many are Ready elsewhere, and so many have been down for an hour.
@@ -34,9 +30,7 @@ fn the_hold_for_an_unready_replica_mentions_the_standby_annotation() {
 }
 
 #[test]
-fn the_same_holds_for_marks_and_for_the_drain() {
-    assert_eq!(starts(&with_pods(by_karpenter().hashed("a", |claim| claim), 0, 1)), "");
-    assert_step_contains(&with_pods(waiting(mins(1)), 0, 1), &["MarkRemoved"]);
+fn the_same_holds_for_the_drain() {
     assert!(!check(&with_pods(surged(mins(5)), 0, 1)).contains("delete claim a"));
 }
 
@@ -106,8 +100,6 @@ fn without_its_controller_the_count_before_our_drains_stands_in_for_a_day() {
 fn nodes_with_the_two_pods_of_a_workload_do_not_start_in_one_pass() {
     let pools = due().other_pool("other", days(7)).serving("node-a").serving("node-other");
     assert_step_contains(&pools, &["other: start:", "shares StatefulSet shop/db with a more urgent node"]);
-    let marks = ["a", "b", "c"].into_iter().fold(by_karpenter().with_passed_canary(), |fleet, name| fleet.hashed(name, |claim| claim));
-    assert_eq!(starts(&marks.serving("node-a").serving("node-b")), "a c");
 }
 
 #[test]
@@ -152,8 +144,8 @@ fn a_node_with_time_gets_no_override_for_another_one_without() {
 }
 
 #[test]
-fn a_node_whose_workloads_cannot_be_read_is_not_marked() {
-    let mut fleet = by_karpenter().hashed("a", |claim| claim).serving("node-a");
+fn a_node_whose_workloads_cannot_be_read_does_not_start() {
+    let mut fleet = due().serving("node-a");
     fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "no time is left".into());
     assert_eq!(starts(&fleet), "");
     assert_step_contains(&fleet, &["NodeUnjudged", "no time is left"]);

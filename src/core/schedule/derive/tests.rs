@@ -39,7 +39,6 @@ fn the_worked_example_comes_out_as_the_docs_say() {
         is_pace_limited: false,
         max_age: None,
         at_once: 1,
-        budget_time: None,
         cadence: MINUTE,
         expire_after: Some(span("336h")),
         period: Some(span("96h")),

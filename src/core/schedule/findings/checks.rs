@@ -10,7 +10,7 @@ use crate::{
         keys,
         time::{duration_in_words, show, to_annotation},
     },
-    policy::{AgeThreshold, ReplacementMethod, drift::template_warning},
+    policy::{AgeThreshold, drift::template_warning},
     schedule::derive::Derivation,
 };
 
@@ -139,7 +139,7 @@ impl PoolCheck<'_> {
             // One rotation follows the other.
             (self.rotation_with_cooldown(), self.derivation.capacity)
         } else {
-            (TimeDelta::weeks(1), self.derivation.throughput(self.settings, self.settings.by).in_a_week(self.schedule)?)
+            (TimeDelta::weeks(1), self.derivation.throughput(self.settings).in_a_week(self.schedule)?)
         };
         let claims = self.claims;
         // The product may be too long for a `TimeDelta`.
@@ -156,8 +156,8 @@ impl PoolCheck<'_> {
         // Nodes that never expire can wait for their turn.
         self.derivation.expire_after?;
         let (claims, k, capacity) = (self.claims, self.min_chances(), self.derivation.capacity);
-        // With `driftInWindows` or `replaceDrifted`, the first nodes are replaced before their age threshold.
-        let age = self.derivation.age_threshold.filter(|_| self.settings.holds_drift() && !self.schedule.always_open);
+        // With `replaceDrifted`, the first nodes are replaced before their age threshold.
+        let age = self.derivation.age_threshold.filter(|_| self.settings.replace_drifted && !self.schedule.always_open);
         let ahead = age.map_or(TimeDelta::zero(), |age| age - self.schedule.earliest_turn(age, self.settings.max_age));
         let windows = k + (ahead.num_seconds() / period.num_seconds().max(1)).max(0);
         let admitted = windows * capacity;
@@ -193,7 +193,7 @@ impl PoolCheck<'_> {
         let conflicts = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
             let choice = self.pool.min_values(key);
             let volumes = if key == keys::ZONE_LABEL { ", and nodes with PersistentVolumes are not replaced" } else { "" };
-            (choice > 1 && self.settings.by == ReplacementMethod::Placeholder).then(|| {
+            (choice > 1).then(|| {
                 format!(
                     "minValues of {key} is {choice}, so the replacement node can't be required to keep the old value{volumes}: set it \
                      to 1, or remove it"
@@ -207,14 +207,9 @@ impl PoolCheck<'_> {
     /// Returns a warning if the NodePool is static (`spec.replicas`), so that no rotation can start.
     pub(super) fn static_pool(&self) -> Option<String> {
         let replicas = self.pool.spec.replicas?;
-        let advice = if self.settings.drift_in_windows {
-            "the policy only limits drift to the windows. To rotate these nodes,"
-        } else {
-            "exclude the NodePool in nodePoolSelector, or"
-        };
         Some(format!(
             "spec.replicas is {replicas}, and Karpenter doesn't launch nodes for Pods in a static NodePool, so no rotation starts: \
-             {advice} use a NodePool without spec.replicas"
+             exclude the NodePool in nodePoolSelector, or use a NodePool without spec.replicas"
         ))
     }
 

@@ -13,7 +13,7 @@ use crate::{
         state::anchor,
         time::{Time, format_duration, later, to_annotation},
     },
-    policy::{ReplacementMethod, Settings, drift::template_warning},
+    policy::{Settings, drift::template_warning},
     schedule::{derive::Derivation, window::Schedule},
 };
 
@@ -25,7 +25,7 @@ const NAMED: usize = 10;
 pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&NodeClaim]) -> Option<Finding> {
     let rules = pool.spec.template.spec.requirements.iter().filter(|rule| rule.key == keys::CAPACITY_TYPE_LABEL);
     let allows_spot = rules.filter(|rule| rule.operator == "In").any(|rule| rule.values.iter().any(|value| value == keys::SPOT));
-    if !allows_spot || !settings.requires_default || settings.by != ReplacementMethod::Placeholder {
+    if !allows_spot || !settings.requires_default {
         return None;
     }
     let is_on_demand = |claim: &&&NodeClaim| claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some(keys::ON_DEMAND);

@@ -8,15 +8,12 @@ use serde_json::{Value, json};
 use super::{PoolCheck, Text, advice::UNLESS_LIMITED};
 use crate::{
     api::{
-        budget::{self, Obstacle},
-        karpenter::{DRIFTED, NodePool},
+        budget,
+        karpenter::DRIFTED,
         safe_text::one_line,
         time::{Time, later, show},
     },
-    policy::{
-        Settings,
-        drift::{can_replace, is_forbidden, is_stopped, keeps_nodes, remedy},
-    },
+    policy::drift::{is_forbidden, is_stopped, keeps_nodes, remedy},
     schedule::{
         derive::{Case, Derivation},
         window::Schedule,
@@ -34,9 +31,22 @@ impl PoolCheck<'_> {
         ))
     }
 
+    /// Returns a warning if a disruption budget blocks drift, and no placeholder replaces the drifted nodes either.
+    pub(super) fn budget_forbids_drift(&self) -> Option<String> {
+        // `BudgetUnreadable` reports an entry that can't be parsed.
+        if self.settings.replace_drifted || !is_forbidden(self.pool) || budget::unreadable(budget::all(self.pool)).is_some() {
+            return None;
+        }
+        let remedy = remedy(self.pool, self.settings)?;
+        Some(format!(
+            "the NodePool's disruption budgets block drift, so a node gets a new node image (AMI) only when it is due by age: unless that \
+             is intended, {remedy}"
+        ))
+    }
+
     /// Returns a warning if `replaceDrifted` is set, but no disruption budget stops Karpenter's own drift replacement.
     pub(super) fn drift_budget_missing(&self) -> Option<String> {
-        if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_stopped(self.pool) {
+        if !self.settings.replace_drifted || self.pool.spec.replicas.is_some() || is_stopped(self.pool) {
             return None;
         }
         let remedy = remedy(self.pool, self.settings)?;
@@ -46,23 +56,29 @@ impl PoolCheck<'_> {
     /// Returns a warning if `replaceDrifted` is set for a static NodePool, where it has no effect.
     pub(super) fn drift_in_static_pool(&self) -> Option<String> {
         self.pool.spec.replicas.filter(|_| self.settings.replace_drifted && !keeps_nodes(self.pool, self.settings))?;
-        let remedy = remedy(self.pool, self.settings)?;
-        Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {remedy}"))
+        remedy(self.pool, self.settings)?;
+        let instead = if is_stopped(self.pool) { " in place of the one that always blocks drift" } else { "" };
+        let advice = match between_windows(self.schedule) {
+            entries if !entries.is_empty() => format!(
+                "add these disruption budgets{instead}, which ignore blackouts, freezes and daylight saving time: {}",
+                Value::from(entries)
+            ),
+            _ => is_stopped(self.pool).then(|| "remove the disruption budget that blocks drift".to_owned())?,
+        };
+        Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {advice}"))
     }
 
     /// Returns a message if drift is limited to the windows, and replacing all nodes takes more than one window.
     pub(super) fn drift_spans_windows(&self) -> Option<Text> {
-        let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
+        let is_held = self.settings.replace_drifted && self.pool.spec.replicas.is_none();
         let window = self.schedule.usually_shortest.filter(|_| is_held && !keeps_nodes(self.pool, self.settings))?;
         let nodes = usize::try_from(self.claims).ok()?;
-        let settings = self.settings.for_drift(nodes);
-        let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);
-        let starts = derivation.throughput(&settings, settings.by).starts_in(window, Case::Expected);
+        let derivation = Derivation::of_pool(self.settings, self.schedule, self.pool, nodes, self.derivation.cadence);
+        let starts = derivation.throughput(self.settings).starts_in(window, Case::Expected);
         let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
-        let faster = match (self.derivation.is_pace_limited, self.settings.replace_drifted) {
-            (true, _) => "relax the limit that PaceLimited reports".into(),
-            (false, true) => format!("raise surge.maxSurge {UNLESS_LIMITED}"),
-            (false, false) => format!("raise atOnce and the NodePool's disruption budgets {UNLESS_LIMITED}"),
+        let faster = match self.derivation.is_pace_limited {
+            true => "relax the limit that PaceLimited reports".into(),
+            false => format!("raise surge.maxSurge {UNLESS_LIMITED}"),
         };
         let summary = (windows > 1).then(|| format!("a new node image (AMI) or template takes {windows} windows"))?;
         let message = format!(
@@ -72,25 +88,11 @@ impl PoolCheck<'_> {
         );
         Some(Text { message, summary: Some(summary) })
     }
-
-    /// Whether `driftInWindows` is set and works, so that Karpenter replaces drifted nodes in the windows.
-    fn is_drift_by_karpenter(&self) -> bool {
-        self.settings.drift_in_windows && budget::obstacle(self.pool).is_none() && !is_forbidden(self.pool)
-    }
 }
 
-/// Returns the message that explains why `driftInWindows` has no effect on this NodePool, with the remedy.
-pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time, obstacle: &Obstacle) -> String {
-    let remedy = remedy(pool, settings).unwrap_or_default();
-    let text = format!("driftInWindows has no effect, because {obstacle}");
-    if can_replace(pool, settings) || !matches!(obstacle, Obstacle::Owned(_)) {
-        return format!("{text}: {remedy}");
-    }
-    let entries = weekly(schedule, now, DRIFTED);
-    if entries.iter().all(|entry| budget::all(pool).contains(entry)) {
-        return format!("{text}. Its entries already match the windows: set driftInWindows to false if they are enough, or {remedy}");
-    }
-    format!("{text}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
+/// Returns the NodePool disruption budgets with which Karpenter itself replaces drifted nodes only in the windows.
+pub(super) fn between_windows(schedule: &Schedule) -> Vec<Value> {
+    schedule.coming_week().map(|week| weekly(schedule, week.start, DRIFTED)).unwrap_or_default()
 }
 
 /// Builds weekly NodePool disruption budgets that forbid disruptions for `reason` between the coming week's windows.

@@ -27,7 +27,7 @@ pub fn max_age_not_kept(
         Ok(most) => {
             let faster = match derivation.is_pace_limited {
                 true => "relax the limit that PaceLimited reports".into(),
-                false => format!("raise surge.maxSurge, or surge.atOnce with by: Karpenter {UNLESS_LIMITED}"),
+                false => format!("raise surge.maxSurge {UNLESS_LIMITED}"),
             };
             format!(
                 "the windows can replace {most} nodes of the same age in time, but the NodePool has {nodes}. Add windows, make them \
@@ -77,7 +77,7 @@ pub fn max_age_kept_for(
     let turn_lead = if schedule.rhythm.is_uneven() { derivation.cautious_lead()? } else { lead };
     // Before a blackout, a turn may come at any age.
     let earliest = schedule.earliest_turn(max_age - turn_lead, Some(max_age));
-    let pace = derivation.throughput(settings, settings.by).turn(schedule);
+    let pace = derivation.throughput(settings).turn(schedule);
     let regular = schedule.fewest_starts(schedule.occurrences.iter(), now, life - earliest, pace);
     let in_blackouts = schedule.fewest_starts(schedule.blackouts.chances.iter().flatten(), now, life, pace);
     Some(Ok(if schedule.blackouts.has_upcoming(now) { regular.min(in_blackouts) } else { regular }))

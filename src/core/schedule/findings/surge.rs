@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     api::budget::Nodes,
-    policy::{AgeThreshold, ReplacementMethod, Settings},
+    policy::{AgeThreshold, Settings},
     schedule::derive::{Case, Derivation},
 };
 
@@ -58,7 +58,7 @@ impl PoolCheck<'_> {
 
     /// Whether all nodes can be replaced within a week, or within two windows if those are rarer, as for a new AMI.
     fn brings_image_in_time(&self) -> bool {
-        let throughput = self.derivation.throughput(self.settings, ReplacementMethod::Placeholder);
+        let throughput = self.derivation.throughput(self.settings);
         let in_a_week = if self.schedule.always_open {
             throughput.starts_in(TimeDelta::weeks(1), Case::Expected)
         } else {

@@ -22,7 +22,7 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let template = &pool.spec.template.spec;
     let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
-    let derivation = derivation.in_pool(&policy.settings, &schedule, &pool, claims);
+    let derivation = derivation.in_pool(&policy.settings, &schedule, claims);
     let findings = findings(&policy, &schedule, &pool, claims, &derivation);
     let format_finding = |Finding { code, message, .. }| {
         let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
@@ -404,4 +404,23 @@ fn a_higher_max_surge_is_advised_for_drift_only_if_no_pdb_limits_the_pace() {
     let found = found(json!({"replaceDrifted": true}), json!({}), 11);
     let spans = found.iter().find(|finding| finding.starts_with("DriftSpansWindows")).unwrap();
     assert!(spans.ends_with("or raise surge.maxSurge (unless `noderotation plan` reports a PDB or another limit on the pace)"), "{spans}");
+}
+
+#[test]
+fn a_static_pool_with_replace_drifted_is_advised_scheduled_budgets_until_it_has_them() {
+    let finding = |spec: Value, budgets: Value| {
+        let all = found(spec, json!({"spec": {"replicas": 3, "disruption": {"budgets": budgets}}}), 3);
+        all.into_iter().find(|finding| finding.starts_with("DriftInStaticPool"))
+    };
+    let replacing = || json!({"replaceDrifted": true});
+    // The windows end on Tuesday and Friday at 21:00 UTC.
+    let scheduled = json!([
+        {"nodes": "0", "reasons": ["Drifted"], "schedule": "0 21 * * 2", "duration": "68h0m0s"},
+        {"nodes": "0", "reasons": ["Drifted"], "schedule": "0 21 * * 5", "duration": "92h0m0s"},
+    ]);
+    let advice = finding(replacing(), json!([{"nodes": "10%"}])).unwrap();
+    assert!(advice.contains("add these disruption budgets, which") && advice.ends_with(&scheduled.to_string()), "{advice}");
+    let blocked = finding(replacing(), json!([{"nodes": "0", "reasons": ["Drifted"]}])).unwrap();
+    assert!(blocked.contains("in place of the one that always blocks drift") && blocked.ends_with(&scheduled.to_string()), "{blocked}");
+    assert_eq!([finding(replacing(), scheduled), finding(json!({}), Value::Null)], [None, None]);
 }

@@ -64,10 +64,6 @@ impl Fleet {
                     let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();
                     facts.nodes_of_pool.insert(pool.clone(), nodes.into());
                 }
-                Need::UnreadyNodes(pool) => {
-                    let unready = self.all(Kind::Node).filter(|(_, node)| !typed::<Node>(&node.0).is_ready());
-                    facts.unready_nodes.insert(pool.clone(), unready.map(|(name, _)| name).collect());
-                }
                 Need::Node(name) => {
                     let node = self.objects.get(&(Kind::Node, name.clone())).map(|node| typed(&node.0));
                     facts.nodes.insert(name.clone(), node);
@@ -107,7 +103,7 @@ impl Fleet {
                     let volume = self.volumes.get(&key).or(self.volume.as_ref()).cloned();
                     facts.volumes.insert(key, volume.unwrap_or(Volume::Unbound));
                 }
-                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
+                Need::BlockedClaims => facts.blocked_claims = Some(self.said_of_claims.clone()),
                 Need::Query(query) => drop(facts.queries.insert(query.clone(), self.query.clone().unwrap_or(QueryResult::Empty))),
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());

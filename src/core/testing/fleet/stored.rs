@@ -126,20 +126,15 @@ impl Fleet {
         labelled.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
     }
 
-    /// Adds a due claim of 4 cpu with the hash of its pool.
-    pub fn hashed(self, name: &str, change: impl FnOnce(Object) -> Object) -> Self {
-        let hashed = |claim: Object| claim.note(keys::HASH, "1").note(keys::HASH_VERSION, "v3");
-        self.claim(name, |claim| change(hashed(claim).status("capacity", json!({"cpu": "4"}))))
-    }
-
-    /// Puts a claim into the record, as marked a minute ago unless `entry` says otherwise.
-    pub fn recorded(self, name: &str, entry: Value) -> Self {
+    /// Adds a claim whose drain began that long ago, two minutes after its rotation, and has released its slot.
+    pub fn with_slow_drain(self, name: &str, since: TimeDelta) -> Self {
         let pool = self.get(Kind::NodePool, "web");
-        let stored = pool["metadata"]["annotations"][keys::MARKS].as_str().unwrap_or("{}");
-        let mut marks: Value = serde_json::from_str(stored).unwrap();
-        let marked = json!({"uid": format!("uid-{name}"), "due": "age", "at": ago(mins(1))});
-        marks["claims"][name] = merged(marked, &entry);
-        self.note(keys::MARKS, marks.to_string())
+        let stored = pool["metadata"]["annotations"][keys::MARKS].as_str().unwrap_or(r#"{"tainted": false}"#);
+        let mut record: Value = serde_json::from_str(stored).unwrap();
+        let (begun, deleted) = (ago(since + mins(2)), ago(since));
+        record["claims"][name] =
+            json!({"reason": "Placeholder", "uid": format!("uid-{name}"), "due": "age", "begun": begun, "deleted": deleted});
+        self.claim(name, |claim| claim.state("draining").deleting(since)).note(keys::MARKS, record.to_string())
     }
 
     /// Adds a due claim whose first attempt failed that long ago, because of the rollout of its Deployment.

@@ -7,31 +7,15 @@ use crate::{
     view::{Answer, Need, Volume},
 };
 
-/// A second slot, unless the NodePool is replaced by marks.
 fn with_slots(fleet: Fleet) -> Fleet {
-    if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { fleet.surge("maxSurge", json!(2)) } else { fleet }
+    fleet.surge("maxSurge", json!(2))
 }
 
-/// Adds a rotation of `x` beside any of `a`, unless the NodePool is replaced by marks.
+/// Adds a rotation of `x` beside any of `a`.
 fn in_another_slot(fleet: Fleet, change: impl FnOnce(Object) -> Object) -> Fleet {
-    if !fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() {
-        return fleet;
-    }
     let has_anchor = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::ACTIVE_ROTATION].is_string();
     let fleet = with_slots(fleet).claim("x", change);
     if has_anchor { fleet.note(keys::FURTHER_ROTATIONS, r#"[{"claim": "x"}]"#) } else { fleet.anchored("x") }
-}
-
-/// The budget of `db` is used up by a Pod that a drain has just moved, unless `a` is in flight already.
-fn moved_by_a_mark(fleet: Fleet) -> Fleet {
-    let annotations = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"].clone();
-    if annotations[keys::ACTIVE_ROTATION].is_string() || annotations[keys::MARKS].is_string() {
-        return fleet;
-    }
-    let moved = fleet.serving("node-a").mostly_elsewhere().unready("node-x", secs(10)).drained("web", 5, just_gone());
-    let mut moved = moved.note(keys::LAST_ROTATION_AT, ago(secs(30))).allowing(0);
-    merge(moved.budgets.last_mut().unwrap(), &json!({"status": {"currentHealthy": 4, "desiredHealthy": 4, "expectedPods": 5}}));
-    moved
 }
 
 #[allow(clippy::too_many_lines, reason = "one arm for each blocker")]
@@ -42,7 +26,6 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         fleet.setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": start, "end": end}]))
     };
     let seeing = |fleet: Fleet, result| Fleet { query: Some(result), ..fleet.setting("pauseWhile", json!("ALERTS")) };
-    let by_karpenter = |fleet: Fleet| fleet.surge("by", json!("Karpenter")).surge("atOnce", json!(3));
     let volume = json!({"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}});
     match kind {
         BlockerKind::Conflict => {
@@ -134,22 +117,12 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             pod(fleet.template(json!({"requirements": other})), json!({"spec": {"nodeSelector": {"kubernetes.io/arch": "arm64"}}}))
         }
         BlockerKind::InvalidObject => fleet.old_claim(|claim| claim.status("allocatable", json!({"cpu": "many"}))),
-        BlockerKind::AlreadyDrifted => by_karpenter(fleet).old_claim(Object::drifted),
         BlockerKind::Disrupting => {
             let taint = json!({"key": keys::DISRUPTED_TAINT, "effect": "NoSchedule"});
             fleet.patch(Kind::Node, "node-a", json!({"spec": {"taints": [taint]}}))
         }
         BlockerKind::OwnDrains => {
-            let entry = json!({"at": ago(mins(2)), "begun": ago(mins(2)), "deleted": ago(mins(1)), "reason": "Drifted"});
-            let draining =
-                by_karpenter(fleet).budget("100%").with_passed_canary().hashed("x", |claim| claim.deleting(mins(1))).recorded("x", entry);
-            // Only a placeholder may share a tight budget.
-            draining
-                .serving("node-x")
-                .serving("node-a")
-                .mostly_elsewhere()
-                .allowing(1)
-                .old_claim(|claim| claim.note(keys::HASH_VERSION, "v2"))
+            fleet.with_passed_canary().with_slow_drain("x", mins(30)).serving("node-x").serving("node-a").mostly_elsewhere().allowing(1)
         }
         BlockerKind::NoCapacity => with_slots(fleet).host("x", |claim| starved(claim.age(days(1)), mins(5))),
         BlockerKind::ShortageRetry => {
@@ -160,25 +133,11 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
             let sharing = fleet.with_passed_canary().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);
             in_another_slot(sharing, |claim| claim.state("draining").deleting(mins(1)))
         }
-        BlockerKind::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).with_passed_canary()),
-        BlockerKind::NotByKarpenter => fleet.setting("surge", json!({})),
-        BlockerKind::MarksIgnored => {
-            let stored = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MARKS].clone();
-            let marks = serde_json::from_str(stored.as_str().unwrap_or("{}")).unwrap();
-            fleet.note(keys::MARKS, merged(marks, &json!({"ignoredAt": ago(mins(1))})).to_string())
-        }
         BlockerKind::EndlessDrift => {
             let drifted = json!([[ago(mins(50)), "one", ago(mins(49))], [ago(mins(30)), "two", ago(mins(29))]]);
             let watch = json!({"template": "1", "since": ago(hours(1)), "drifted": drifted, "stoppedAt": ago(mins(29))});
-            fleet.setting("driftInWindows", json!(true)).note(keys::DRIFT_WATCH, watch.to_string())
+            fleet.setting("replaceDrifted", json!(true)).note(keys::HASH, "1").note(keys::DRIFT_WATCH, watch.to_string())
         }
-        BlockerKind::DriftForbidden => fleet.budget("0"),
-        BlockerKind::BudgetUsedUp => {
-            let lost = fleet.budget("1").host("lost", |claim| claim);
-            lost.change(Kind::Node, "node-lost", |node| node.condition("Ready", "Unknown"))
-        }
-        BlockerKind::WindowCloses => window(fleet, "02:00", "03:02"),
-        BlockerKind::PolicyUnreadable => fleet.garbled("RotationPolicy", "other"),
         BlockerKind::TwoFailedRollouts => {
             let fail = |fleet: Fleet, name| {
                 fleet.failed_rollout(name, mins(15), CRASHED).change(Kind::NodeClaim, name, |claim| claim.age(days(1)))
@@ -188,10 +147,7 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         BlockerKind::TwoOutages => {
             let drains = json!({"one": drain_of("one", mins(4)), "two": drain_of("two", mins(3))});
             let start = |fleet: Fleet, name| fleet.running(name, "node-x", |pod| pod.age(mins(1)).condition("Ready", "False"));
-            let slots = if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { "maxSurge" } else { "atOnce" };
-            ["one", "two"]
-                .into_iter()
-                .fold(fleet.surge(slots, json!(6)).budget("100%").with_passed_canary().moved("web", "drains", drains), start)
+            ["one", "two"].into_iter().fold(fleet.surge("maxSurge", json!(6)).with_passed_canary().moved("web", "drains", drains), start)
         }
         BlockerKind::NewNodesUnchecked => {
             let fleet = fleet.with_passed_canary().running("watched", "node-x", |pod| pod).watching("web", "watched", 1, mins(1));

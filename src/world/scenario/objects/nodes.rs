@@ -1,7 +1,7 @@
 //! Prepares a NodeClaim and its Node for the start of a forecast, at which no rotation is in progress.
 
 use noderotation_core::api::{
-    karpenter::{Condition, DRIFTED, Node, NodeClaim},
+    karpenter::{Condition, Node, NodeClaim},
     keys,
     shared::Shared,
 };
@@ -55,8 +55,7 @@ fn synthesize_node(claim: &NodeClaim) -> Node {
 
 /// Removes everything that passes wrote, and the traces of a disruption by Karpenter. Users' changes are kept.
 fn remove_rotation_state(claim: &mut NodeClaim, node: &mut Node) {
-    let is_marked = claim.is_marked();
-    claim.status.conditions.retain(|condition| condition.kind != "DisruptionReason" && !(is_marked && condition.kind == DRIFTED));
+    claim.status.conditions.retain(|condition| condition.kind != "DisruptionReason");
     claim.metadata.annotations.retain(|key, _| !is_rotation_state(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
     let meta = &mut node.metadata;
     node.spec.unschedulable &= !meta.annotations.contains_key(keys::CORDONED);

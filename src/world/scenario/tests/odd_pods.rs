@@ -318,7 +318,7 @@ fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_dem
         }
         match seed % 3 {
             0 => settings.max_surge = "3".parse().unwrap(),
-            1 => settings.by_karpenter("2".parse().unwrap()),
+            1 => settings.max_surge = "2".parse().unwrap(),
             _ => scenario.model.bad_image = Some(now()..now() + TimeDelta::days(1)),
         }
         let [on_demand, kept] = [(); 2].map(|()| RefCell::new(scenario.world(&scenario.rules(), true)));

@@ -46,15 +46,9 @@ fn passes_that_are_left_out_would_have_changed_nothing() {
         |scenario| scenario.policies.get_mut("weekly").unwrap().settings.cooldown_after = TimeDelta::days(4),
         |scenario| scenario.policies.get_mut("weekly").unwrap().settings.min_rotation_chances = 9,
     ];
-    let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
-    let cases = troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter);
-    for (index, (trouble, is_marked)) in cases.enumerate().step_by(control_plane::one_in(12)) {
+    for (index, trouble) in troubles.into_iter().enumerate().step_by(control_plane::one_in(12)) {
         let mut scenario = Scenario { pools: Numbers { nodes: 30, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
         trouble(&mut scenario);
-        if is_marked {
-            scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("25%".parse().unwrap());
-            scenario.pools[0].pool.spec.disruption = json!({"budgets": []});
-        }
         scenario.until = day(5);
         let after_each_change = |step: &Step| Wait::until(step.wait.wake_at());
         assert_eq!(forecast(&scenario), with_waits(&scenario, after_each_change), "trouble {index}");
@@ -178,10 +172,6 @@ fn a_forecast_with_jobs_and_held_nodes_has_the_history_of_a_pass_in_every_minute
         ("retries", |scenario| scenario.model.no_capacity = vec![(day(1), time_of_night(5, 20))]),
         ("an expiration in the window", |scenario| scenario.pools[0].nodes[0].created = time_of_night(5, 13) - TimeDelta::days(14)),
         ("missed passes", |scenario| scenario.outages = vec![(time_of_night(3, 20), time_of_night(4, 50))]),
-        ("marks", |scenario| {
-            scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("25%".parse().unwrap());
-            scenario.pools[0].pool.spec.disruption = json!({"budgets": []});
-        }),
     ];
     let at_last_chance = cases.into_iter().step_by(control_plane::one_in(5)).map(|case| (case, true));
     for ((name, change), is_last_chance) in cases.map(|case| (case, false)).into_iter().chain(at_last_chance) {

@@ -30,33 +30,34 @@ pub const END_OF_FAULT: i64 = 20 * 60;
 const LATER_AMI: i64 = 12;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Method {
+pub enum Setup {
     /// One slot, with rollouts.
-    Placeholder,
+    OneSlot,
     /// Three slots, without rollouts.
     Slots,
     /// A tool reverts one rollout on each node.
     RevertedRollouts,
     /// The only due node is cordoned at its last chance, and its hold then ends.
     HeldNode,
-    Marks,
-    /// `driftInWindows`, and all nodes have drifted before the window.
+    /// Three slots, with rollouts.
+    SlotsAndRollouts,
+    /// One slot or three, and all nodes have drifted before the window.
     Drift,
     /// The same, but they drift during the window.
     LaterDrift,
-    /// The same beside marks.
-    MarksAndLaterDrift,
+    /// The same, and they are due by age before.
+    DueAndLaterDrift,
 }
 
-const METHODS: [Method; 8] = [
-    Method::Placeholder,
-    Method::Slots,
-    Method::RevertedRollouts,
-    Method::HeldNode,
-    Method::Marks,
-    Method::Drift,
-    Method::LaterDrift,
-    Method::MarksAndLaterDrift,
+const SETUPS: [Setup; 8] = [
+    Setup::OneSlot,
+    Setup::Slots,
+    Setup::RevertedRollouts,
+    Setup::HeldNode,
+    Setup::SlotsAndRollouts,
+    Setup::Drift,
+    Setup::LaterDrift,
+    Setup::DueAndLaterDrift,
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +83,7 @@ pub enum Stop {
 #[derive(Debug, Clone, Copy)]
 pub struct Case {
     pub seed: u64,
-    pub method: Method,
+    pub setup: Setup,
     pub ami: Ami,
     /// The length of the daily window, in minutes.
     pub window: i64,
@@ -108,17 +109,17 @@ pub struct Gap {
 }
 
 impl Case {
-    pub fn new(method: Method, stop: Stop) -> Self {
-        Self { seed: 0, method, ami: Ami::Healthy, window: 300, last_day: None, stop, minutes: 25, is_frozen: false }
+    pub fn new(setup: Setup, stop: Stop) -> Self {
+        Self { seed: 0, setup, ami: Ami::Healthy, window: 300, last_day: None, stop, minutes: 25, is_frozen: false }
     }
 
     pub fn of(seed: u64) -> Self {
         let rng = &mut Pcg64Mcg::seed_from_u64(seed);
-        let method = METHODS[usize::try_from(seed % 8).unwrap()];
-        let drifts_later = matches!(method, Method::LaterDrift | Method::MarksAndLaterDrift);
+        let setup = SETUPS[usize::try_from(seed % 8).unwrap()];
+        let drifts_later = matches!(setup, Setup::LaterDrift | Setup::DueAndLaterDrift);
         Self {
             seed,
-            method,
+            setup,
             ami: if (seed / 8).is_multiple_of(2) { Ami::Healthy } else { Ami::Bad },
             window: one_of(rng, [70, 300]),
             last_day: one_of(rng, [None, Some(0), Some(1)]),
@@ -131,29 +132,29 @@ impl Case {
     /// Returns the world without a gap. It has two windows.
     pub fn scenario(&self) -> Scenario {
         let rng = &mut Pcg64Mcg::seed_from_u64(self.seed ^ 0x6A9);
-        let mut scenario = mixed::cluster_of_at_most(8, self.seed, if self.method == Method::Slots { 3 } else { 1 });
+        let slots = match self.setup {
+            Setup::OneSlot | Setup::RevertedRollouts | Setup::HeldNode => 1,
+            Setup::Slots | Setup::SlotsAndRollouts => 3,
+            Setup::Drift | Setup::LaterDrift | Setup::DueAndLaterDrift => one_of(rng, [1, 3]),
+        };
+        let mut scenario = mixed::cluster_of_at_most(8, self.seed, slots);
         scenario.pools.truncate(1);
         scenario.config.history = Some(Recording { last_look: None });
-        scenario.config.rollouts = matches!(self.method, Method::Placeholder | Method::RevertedRollouts);
+        scenario.config.rollouts = matches!(self.setup, Setup::OneSlot | Setup::SlotsAndRollouts | Setup::RevertedRollouts);
         scenario.policy["maintenanceWindows"][0]["end"] = json!(minute(self.window).format("%R").to_string());
         scenario.length += TimeDelta::days(1);
-        match self.method {
-            Method::Placeholder | Method::Slots => self.make_due(&mut scenario),
-            Method::RevertedRollouts => {
+        match self.setup {
+            Setup::OneSlot | Setup::Slots | Setup::SlotsAndRollouts => self.make_due(&mut scenario),
+            Setup::RevertedRollouts => {
                 self.make_due(&mut scenario);
                 add_reverted_deployments(&mut scenario);
             }
-            Method::HeldNode => hold_one_node(&mut scenario),
-            Method::Marks => {
+            Setup::HeldNode => hold_one_node(&mut scenario),
+            Setup::Drift => drift_at(-60, &mut scenario),
+            Setup::LaterDrift => drift_at(LATER_AMI, &mut scenario),
+            Setup::DueAndLaterDrift => {
                 self.make_due(&mut scenario);
-                use_marks(&mut scenario, rng);
-            }
-            Method::Drift => drift_at(-60, &mut scenario, rng),
-            Method::LaterDrift => drift_at(LATER_AMI, &mut scenario, rng),
-            Method::MarksAndLaterDrift => {
-                self.make_due(&mut scenario);
-                use_marks(&mut scenario, rng);
-                drift_at(LATER_AMI, &mut scenario, rng);
+                drift_at(LATER_AMI, &mut scenario);
             }
         }
         if self.ami == Ami::Bad {
@@ -225,20 +226,7 @@ fn hold_one_node(scenario: &mut Scenario) {
     scenario.meddling = vec![(minute(-60), Meddling::ProtectPod(0, Some("true"))), (minute(8), Meddling::ProtectPod(0, None))];
 }
 
-fn use_marks(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
-    leave_to_karpenter(scenario, rng);
-    scenario.policy["surge"]["by"] = json!("Karpenter");
-}
-
-/// Lets all nodes drift at this minute, under `driftInWindows`.
-fn drift_at(count: i64, scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
-    leave_to_karpenter(scenario, rng);
-    scenario.policy["driftInWindows"] = json!(true);
+/// Lets all nodes drift at this minute.
+fn drift_at(count: i64, scenario: &mut Scenario) {
     scenario.meddling.push((minute(count), Meddling::NewAmiIn(0)));
-}
-
-fn leave_to_karpenter(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
-    scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
-    scenario.policy["replaceDrifted"] = json!(false);
-    scenario.policy["surge"] = json!({"atOnce": one_of(rng, [1, 3]), "readyTimeout": "20m"});
 }

@@ -30,60 +30,28 @@ spec:
       expression: dyn(object)
     - name: old
       expression: dyn(oldObject)
-    # Earlier versions wrote disruption budgets that can't be recognized by their form, and listed them in this
-    # annotation.
-    - name: record
-      expression: variables.old.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
-    - name: newRecord
-      expression: variables.new.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
-    - name: oldBudgets
-      expression: variables.old.spec.?disruption.?budgets.orValue([])
-    - name: newBudgets
-      expression: variables.new.spec.?disruption.?budgets.orValue([])
-    - name: removable
-      expression: >-
-        variables.oldBudgets.filter(budget, budget.?reasons.orValue([]) == ['Drifted'] && (
-        budget.?duration.orValue('') == '7997h37m0s'
-        || budget.?duration.orValue('') == '8000h0m0s' && variables.record.contains('"8000h0m0s"')
-        || !budget.?duration.hasValue() && variables.record.contains('{"nodes":"' + budget.nodes + '","reasons"')))
-    # A schedule that Karpenter can't parse would stop all its disruptions.
-    - name: addable
-      expression: >-
-        variables.newBudgets.filter(budget, budget.?reasons.orValue([]) == ['Drifted']
-        && budget.?duration.orValue('') == '7997h37m0s' && budget.nodes.matches('^[0-9]{1,10}$') && budget.schedule.matches(
-        '^([*] [*] [*] [*]|[1-5]?[0-9] (1?[0-9]|2[0-3]) ([1-9]|[12][0-9]|3[01]) ([1-9]|1[0-2])) [*]$'))
   validations:
-    - message: spec must not be changed, except for the cordon and taints of a Node, and the disruption budgets of a NodePool
+    - message: spec must not be changed, except for the cordon and taints of a Node
       expression: >-
-        [variables.new, variables.old].all(version, version.spec.all(key, key in ['unschedulable', 'taints', 'disruption']
+        [variables.new, variables.old].all(version, version.spec.all(key, key in ['unschedulable', 'taints']
         || variables.new.spec[?key] == variables.old.spec[?key]))
     - message: metadata.finalizers and metadata.ownerReferences must not be changed
       expression: >-
         ['finalizers', 'ownerReferences'].all(field, variables.new.metadata[?field] == variables.old.metadata[?field])
-    - message: metadata.annotations and metadata.labels must not be changed, except for noderotation.io/*, karpenter.sh/do-not-disrupt and the hash of a NodeClaim
+    - message: metadata.annotations and metadata.labels must not be changed, except for noderotation.io/* and karpenter.sh/do-not-disrupt
       expression: >-
         ['annotations', 'labels'].all(field, [variables.new, variables.old].all(version,
         version.metadata[?field].orValue({}).all(key, key.startsWith('noderotation.io/') || key == 'karpenter.sh/do-not-disrupt'
-        || key == 'karpenter.sh/nodepool-hash' && field == 'annotations' && request.resource.resource == 'nodeclaims'
         || variables.new.metadata[?field][?key] == variables.old.metadata[?field][?key])))
     - message: spec must not be changed, except for the taint noderotation.io/due:PreferNoSchedule
       expression: >-
         [[variables.new, variables.old].map(version, version.spec.?taints.orValue([])
         .filter(taint, taint.key != 'noderotation.io/due' || taint.effect != 'PreferNoSchedule'))].all(both, both[0] == both[1])
-    - message: spec must not be changed, except for the disruption budgets that noderotation manages
+    # Users are told to remove the disruption budgets that this annotation of earlier versions lists.
+    - message: noderotation.io/drift-budgets may only be removed
       expression: >-
-        [variables.new, variables.old].all(version, version.spec.?disruption.orValue({}).all(key, key == 'budgets'
-        || variables.new.spec.?disruption[?key] == variables.old.spec.?disruption[?key]))
-        && variables.newBudgets.filter(budget, !(budget in variables.addable) && !(budget in variables.removable))
-        == variables.oldBudgets.filter(budget, !(budget in variables.removable))
-    - message: noderotation.io/drift-budgets must not list disruption budgets that noderotation does not manage
-      expression: >-
-        variables.newRecord == variables.record || !variables.newRecord.contains('{"nodes"') && !variables.newRecord.contains('8000h')
-    # Karpenter doesn't check a NodeClaim without a hash for drift from its NodePool's template.
-    - message: karpenter.sh/nodepool-hash must not be removed
-      expression: >-
-        variables.new.metadata.?annotations[?'karpenter.sh/nodepool-hash'].hasValue()
-        || !variables.old.metadata.?annotations[?'karpenter.sh/nodepool-hash'].hasValue()
+        variables.new.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
+        in ['', variables.old.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

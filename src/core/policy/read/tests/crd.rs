@@ -100,7 +100,7 @@ impl Fields for Schema {
 }
 
 pub(super) fn spec_schema() -> Value {
-    Schema::of(|fields| super::super::spec(fields, &mut None, &mut Settings::default()))
+    Schema::of(|fields| drop(super::super::spec(fields, &mut None, &mut Settings::default())))
 }
 
 #[test]
@@ -122,12 +122,16 @@ fn the_committed_crd_has_the_schema_of_the_fields() {
     }
 }
 
-/// The fields below a schema that the docs describe, as `path: default`: every leaf, every list, and the selector.
+/// The fields below a schema that the docs describe, as `path: default`: every leaf, every list, and the selector. Deprecated
+/// fields have their own table.
 fn fields(schema: &Value, path: &str, found: &mut BTreeMap<String, String>) {
     let required: Vec<&str> = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     for (name, field) in schema["properties"].as_object().unwrap() {
         let path = format!("{path}{name}");
         let described = field["description"].as_str().unwrap().replace('\n', " ");
+        if described.starts_with("Deprecated") {
+            continue;
+        }
         let default = match described.split_once("Default: ") {
             Some((_, default)) => default.trim_end_matches('.'),
             None if required.contains(&name.as_str()) => "required",

@@ -9,11 +9,7 @@ use crate::{
         time::{Time, later},
     },
     rotation::{
-        blockers::{
-            checks,
-            pods::{self, Drainer},
-            remedy,
-        },
+        blockers::{checks, pods, remedy},
         context::PoolContext,
         deadline, drain,
         turn::Turn,
@@ -78,7 +74,7 @@ fn forced_end(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     if !may_have_overridden_a_hold(context, claim) {
         return None;
     }
-    let hold = pods::hold(context, claim, Drainer::Pass).ok()??;
+    let hold = pods::hold(context, claim).ok()??;
     let grace = LastResort::of(claim, &hold).forced_after().filter(|_| !checks::is_brief(context, claim, &hold))?;
     claim.forced_at().or(Some(later(context.now, grace)))
 }

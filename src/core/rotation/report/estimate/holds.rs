@@ -5,7 +5,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
         blocker_table::{Act, BlockerKind, Urgency},
-        blockers::{Hold, Holds, held_event, pods, remedy, replacement},
+        blockers::{Hold, Holds, held_event, remedy, replacement},
         context::PoolContext,
         notice::Explains,
         report::repairs,
@@ -21,10 +21,7 @@ pub(super) fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result
         return Ok(None);
     }
     let is_anchored = context.is_anchored(&claim.metadata.name);
-    let mut holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
-    if pods::may_drift_to_other_pools(context, claim) {
-        holds.all.retain(|hold| hold.blocker.kind != BlockerKind::FitsNoNewNode);
-    }
+    let holds = Holds::of(context, claim, if is_anchored { Act::Drain } else { Act::Start })?;
     // A full NodePool is a gate for all its nodes.
     let is_full = context.destination.full().is_some() && !replacement::has_spare_node(context)?;
     let no_placeholder = if is_anchored { None } else { repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full) };

@@ -85,7 +85,7 @@ pub(super) fn assign_starts(
     let mut due = BTreeSet::new();
     let mut starts = BTreeMap::new();
     for open in context.open_from(from) {
-        let pace = derivation.throughput(settings, settings.by).interval(open.end - open.start);
+        let pace = derivation.throughput(settings).interval(open.end - open.start);
         let mut at = open.start;
         while at < open.end {
             while let Some((_, turn, place)) = coming.pop_if(|(since, ..)| *since <= at) {

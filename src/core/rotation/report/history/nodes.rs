@@ -13,7 +13,7 @@ use crate::{
     stored::history::{DrainMethod, History, KEPT, NodeEntry, NodeOutcome},
 };
 
-/// Records the drains that `intents` begin and those that Karpenter performs for a rotation. Removes the entries of
+/// Records the drains that `intents` begin. Removes the entries of
 /// drains that never happened, and those that are older than the oldest window.
 pub(super) fn record_drains(context: &PoolContext<'_>, history: &mut History, intents: &[&Intent]) {
     let is_called_off = |entry: &NodeEntry| {
@@ -28,7 +28,6 @@ pub(super) fn record_drains(context: &PoolContext<'_>, history: &mut History, in
             record_deletion(context, history, claim, replacement.clone());
         }
     }
-    record_marks(context, history);
 }
 
 /// Records that Karpenter has expired a NodeClaim.
@@ -55,22 +54,4 @@ fn record_deletion(context: &PoolContext<'_>, history: &mut History, name: &str,
 fn due_reason(context: &PoolContext<'_>, claim: &str) -> Option<Due> {
     let of_rotation = context.census.as_ref()?.anchored.get(claim).copied();
     of_rotation.or_else(|| Some(context.candidates().iter().find(|candidate| candidate.claim == claim)?.due))
-}
-
-/// Records the nodes that Karpenter is replacing. It can drain them at any time, so they are recorded while they wait.
-fn record_marks(context: &PoolContext<'_>, history: &mut History) {
-    for (name, mark) in context.marks.claims.iter().filter(|(_, mark)| mark.is_in_flight_by_karpenter()) {
-        let Some(claim) = context.claim(name) else { continue };
-        let entry = history.node_entry(name, mark.since());
-        if entry.outcome.is_some() {
-            continue;
-        }
-        entry.node = claim.node().map(str::to_owned);
-        entry.reason = Some(mark.due);
-        entry.method = Some(DrainMethod::Karpenter);
-        if let Some(deleted) = claim.metadata.deletion_timestamp {
-            entry.at = deleted;
-            entry.drained = true;
-        }
-    }
 }

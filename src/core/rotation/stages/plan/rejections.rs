@@ -9,7 +9,7 @@ use crate::{
         blocker_table::Act,
         blockers::{Holds, rejected},
         context::PoolContext,
-        methods::placeholder,
+        placeholder,
         step::Planned,
     },
     stored::rejections::{Rejection, Rejections},

@@ -1,25 +1,16 @@
-//! Searches the candidates in order for rotations to start. A method may still skip a candidate that `select` has
-//! assigned to it.
+//! Searches the candidates in order for a rotation to start.
 
 use crate::{
     api::{karpenter::NodeClaim, keys},
     candidates::Candidate,
-    policy::ReplacementMethod,
     rotation::{
         blocker::Blocker,
-        blocker_table::{BlockerKind, Then, Urgency},
-        blockers::{
-            Hold, Holds, held_event, last_moment,
-            pods::{self, Drainer},
-            volumes,
-        },
+        blocker_table::{BlockerKind, Urgency},
+        blockers::{Hold, Holds, held_event, last_moment, volumes},
         context::PoolContext,
         deadline,
-        methods::{
-            karpenter,
-            placeholder::{self, awaiting_jobs},
-        },
         notice::Notice,
+        placeholder::{self, awaiting_jobs},
         postponement,
         report::drain_warnings,
         slots::{canary, starts::Slots},
@@ -27,11 +18,6 @@ use crate::{
         state::PoolState,
         step::{Action, Awaited, Command, Intent, Next, Start, Wait},
         turn::Turn,
-    },
-    schedule::findings::{Code, Finding},
-    stored::{
-        encoded::Encoded,
-        marks::{Marks, Phase},
     },
     view::{Missing, Need},
 };
@@ -43,20 +29,16 @@ const DRY_RUNS: usize = 5;
 /// The number of rejected dry runs after which a search waits for the NodePool's placeholders. They probably fill a quota.
 const REJECTIONS: usize = 5;
 
-/// The result of the search for rotations to start in one NodePool.
+/// The result of the search for a rotation to start in one NodePool.
 #[derive(Default)]
 pub(crate) struct Planning {
     pub start: Option<Start>,
     /// What the start does.
     pub intent: Intent,
-    /// Whether a rotation by placeholder starts, or only waits for a slot.
-    pub wants_placeholder: bool,
-    /// The action, Events and wait of the NodePool if no rotation by placeholder is in flight. It has no writes.
+    /// The action, Events and wait of the NodePool if no rotation is in flight. It has no writes.
     pub command: Command,
     /// A gate that only the search has found.
     pub gate: Option<Blocker>,
-    /// A finding that only the search has found.
-    pub finding: Option<Finding>,
     /// The blockers of the candidates that were skipped.
     pub skipped: Vec<Blocker>,
     /// What the search must still read. Until then, only nodes that it has fully checked can start.
@@ -86,14 +68,9 @@ impl Planning {
         self.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone())
     }
 
-    /// Returns an empty result, for when rotations by placeholder leave no room for a start. No mark is added while a
-    /// placeholder launches a node, because Karpenter would count on the same node.
-    pub(crate) fn without_start(context: &PoolContext<'_>) -> Self {
-        let wait = match context.settings().by {
-            ReplacementMethod::Placeholder => Wait::NOTHING,
-            ReplacementMethod::Karpenter => Wait::until(None),
-        };
-        Self { command: Command { wait, ..Command::default() }, ..Self::default() }
+    /// Returns an empty result, for when the rotations in flight leave no room for a start.
+    pub(crate) fn without_start() -> Self {
+        Self { command: Command { wait: Wait::NOTHING, ..Command::default() }, ..Self::default() }
     }
 
     /// Returns why the first candidate of the search doesn't start.
@@ -132,46 +109,24 @@ impl Planning {
     }
 }
 
-/// Searches the candidates for one to replace by placeholder, or several to mark as drifted for Karpenter. `marks` is
-/// the NodePool's record of marks after this pass's bookkeeping, and `finished` are the waits whose Jobs have finished.
-pub(super) fn search(
-    context: &PoolContext<'_>,
-    state: &PoolState,
-    marks: &Encoded<Marks>,
-    finished: &[Candidate],
-) -> Result<Planning, Missing> {
+/// Searches the candidates for one to replace. `finished` are the waits whose Jobs have finished.
+pub(super) fn search(context: &PoolContext<'_>, state: &PoolState, finished: &[Candidate]) -> Result<Planning, Missing> {
     if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
     }
     let mut search = Search::new(context, state, finished)?;
-    let mut unread = Missing::default();
-    let finding = unread.defer(search.try_all_nodes()).flatten();
-    let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
-    let wants_placeholder = by_placeholder.is_some();
-    let marked = to_mark.iter().map(|selected| selected.candidate.claim.clone()).collect();
-    let (start, intent) = match by_placeholder {
-        Some((start, intent)) if context.claim(&start.candidate.claim).is_some_and(|claim| slots.admit_placeholder(claim)) => {
-            (Some(start), intent)
-        }
-        // No mark is added meanwhile, so a slot for the placeholder becomes free.
-        Some(_) => (None, Intent::Nothing),
-        None => {
-            let mut start = karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim)));
-            if let Some(start) = &mut start {
-                start.shares = slots.shares();
-                start.command.events.extend(to_mark.iter().flat_map(|selected| drain_warnings::notices(context, selected.claim)));
-            }
-            (start, Intent::Mark(marked))
-        }
-    };
+    let unread = search.try_all_nodes().err().unwrap_or_default();
+    let Search { found, skipped, slots, .. } = search;
+    let lacks_slot = found.is_some() && !slots.is_any_free;
+    let (start, intent) = found.filter(|_| !lacks_slot).unzip();
     let is_narrowed = postponement::is_narrowed(context);
-    let mut planning = Planning { start, intent, wants_placeholder, finding, skipped, unread, is_narrowed, ..Planning::default() };
+    let mut planning = Planning { start, intent: intent.unwrap_or_default(), skipped, unread, is_narrowed, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
         Some(Start { command, .. }) => {
             planning.command = Command { wait: command.wait.clone(), ..Command::new(command.action, &command.detail) };
         }
-        None => (planning.command, planning.gate) = idle::explain_idle(context, state, &planning, slots.used_up),
+        None => (planning.command, planning.gate) = idle::explain_idle(context, state, &planning, lacks_slot),
     }
     Ok(planning)
 }
@@ -224,8 +179,7 @@ struct Search<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     slots: Slots<'a>,
-    by_placeholder: Option<(Start, Intent)>,
-    to_mark: Vec<Selected<'a>>,
+    found: Option<(Start, Intent)>,
     queue: Vec<Queued<'a>>,
     /// Nodes that can be cordoned until their Jobs have finished.
     busy: Vec<Selected<'a>>,
@@ -247,8 +201,7 @@ impl<'a> Search<'a> {
             context,
             state,
             slots: Slots::new(context, state)?,
-            by_placeholder: None,
-            to_mark: Vec::new(),
+            found: None,
             queue: finished.chain(select::candidates(context, state)).map(queued).collect(),
             busy: Vec::new(),
             skipped: Vec::new(),
@@ -259,30 +212,20 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Tries the nodes of each turn once all before them are known. A node that proves to be held or crowded returns to the
-    /// queue with another turn. Returns the finding about the crowded ones.
-    fn try_all_nodes(&mut self) -> Result<Option<Finding>, Missing> {
-        let mut is_crowded = false;
+    /// Tries the nodes of each turn once all before them are known. A node that proves to be held returns to the queue with
+    /// another turn.
+    fn try_all_nodes(&mut self) -> Result<(), Missing> {
         while let Some(nodes) = self.take_next_turn() {
-            is_crowded |= nodes.iter().any(|node| node.turn == Turn::Crowded);
             self.try_each(nodes, |search, Queued { turn, selected, holds }| match holds {
                 Some(holds) => search.try_held(selected, &holds),
-                None if turn == Turn::Crowded => search.try_crowded(selected),
-                None => search.try_either_way(selected, turn),
+                None => search.try_candidate(selected, turn),
             })?;
         }
-        self.try_wait_for_jobs()?;
-        Ok(is_crowded.then(|| rollouts_do_not_fit(self.context)))
+        self.try_wait_for_jobs()
     }
 
     /// Removes and returns the nodes with the earliest turn. All from `Held` on are returned together, to be read in one round.
     fn take_next_turn(&mut self) -> Option<Vec<Queued<'a>>> {
-        // A placeholder would take the place of this pass's marks.
-        if !self.to_mark.is_empty() {
-            self.queue.iter_mut().filter(|node| node.turn == Turn::Overridden).for_each(|node| node.turn = Turn::Held);
-            let has_slot = self.slots.free_marks() > 0;
-            self.queue.retain(|node| node.turn < Turn::EarlyRetry || (node.turn >= Turn::Held && has_slot));
-        }
         let first = self.queue.iter().map(|node| node.turn).min()?;
         let mut nodes = Vec::from_iter(self.queue.extract_if(.., |node| node.turn == first || first >= Turn::Held));
         nodes.sort_by_key(|node| node.turn);
@@ -297,15 +240,15 @@ impl<'a> Search<'a> {
         busy.sort_by_cached_key(|Selected { claim, .. }| {
             (!deadline::is_last_chance(context, claim), claim.metadata.stamp(keys::FAILED_AT).time())
         });
-        let other = self.by_placeholder.take();
+        let other = self.found.take();
         let unread = self.try_each(busy, Self::try_placeholder);
-        self.by_placeholder = self.by_placeholder.take().or(other);
+        self.found = self.found.take().or(other);
         unread
     }
 
     /// Whether the Jobs that a cordon displaces could take the last room in `spec.limits` from a node that is as urgent.
     fn may_take_last_room(&self, claim: &NodeClaim) -> bool {
-        let next = self.by_placeholder.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
+        let next = self.found.as_ref().and_then(|(start, _)| Selected::of(self.context, &start.candidate));
         let is_needed = match deadline::is_last_chance(self.context, claim) {
             true => next.is_some_and(|next| earliest_turn(self.context, self.state, next) != Turn::Free),
             false => next.is_some() || self.skipped.iter().any(|skip| skip.is_quiet()),
@@ -313,33 +256,14 @@ impl<'a> Search<'a> {
         is_needed && !self.slots.has_headroom_for_two(claim)
     }
 
-    /// Tries to start a node whose Pods move by a rollout, when placeholders can't replace all such nodes in time. Only the
-    /// excess is marked for Karpenter, which evicts those Pods.
-    fn try_crowded(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
-        let needs_mark = self.count_undrained_marks() < self.context.backlog.beyond_placeholder;
-        if needs_mark && pods::hold(self.context, selected.claim, Drainer::Karpenter)?.is_none() {
-            self.try_either_way(selected, Turn::Crowded)
-        } else if self.to_mark.is_empty() {
-            self.try_placeholder(selected)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Counts the marked nodes that are not draining yet, including those marked in this pass.
-    fn count_undrained_marks(&self) -> usize {
-        self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
-    }
-
     /// Tries to start the rotation of a node that is urgent enough to override its holds.
     fn try_held(&mut self, selected: Selected<'a>, holds: &Holds) -> Result<(), Missing> {
-        let Some(Hold { blocker, overridden_by, .. }) = holds.overridden() else { return Ok(()) };
+        let Some(Hold { overridden_by, .. }) = holds.overridden() else { return Ok(()) };
         // No more held nodes start than the remaining time requires.
-        if *overridden_by == Some(Urgency::LastMoment) && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
+        if *overridden_by == Some(Urgency::LastMoment) && last_moment::excess_nodes(self.context)?.nodes == 0 {
             return Ok(());
         }
-        let needs_placeholder = matches!(blocker.kind.override_effect(), Some(Then::AwaitsPods | Then::NeedsGrace));
-        if needs_placeholder { self.try_placeholder(selected) } else { self.try_either_way(selected, Turn::Held) }
+        self.try_placeholder(selected)
     }
 
     /// Calls `try_one` for each candidate until a placeholder starts or enough reads are requested. The error has the
@@ -350,7 +274,7 @@ impl<'a> Search<'a> {
         try_one: fn(&mut Self, T) -> Result<(), Missing>,
     ) -> Result<(), Missing> {
         for selected in candidates {
-            if self.by_placeholder.is_some() || self.has_asked_enough() || self.awaits_quota() {
+            if self.found.is_some() || self.has_asked_enough() || self.awaits_quota() {
                 break;
             }
             let Err(missing) = try_one(self, selected) else { continue };
@@ -369,9 +293,8 @@ impl<'a> Search<'a> {
     /// Returns whether this round has requested enough reads from the API server. The first candidates usually start,
     /// so only they request any. Each that doesn't adds two more.
     fn has_asked_enough(&self) -> bool {
-        let crowded = self.queue.iter().filter(|node| node.turn == Turn::Crowded).count();
-        let least = (2 * (self.skipped.len() + crowded + self.postponed)).max(1);
-        self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
+        let least = (2 * (self.skipped.len() + self.postponed)).max(1);
+        self.unknown >= least || self.dry_runs == DRY_RUNS
     }
 
     /// Whether further dry runs would probably be rejected for as long as the NodePool has a placeholder.
@@ -380,42 +303,37 @@ impl<'a> Search<'a> {
         placeholder::surging(self.context) > 0 && rejected.nth(REJECTIONS - 1).is_some()
     }
 
-    /// Chooses the method for a candidate, and then starts, marks, postpones or skips it.
-    fn try_either_way(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
-        match select::choose(self.context, self.state, &mut self.slots, selected, turn)? {
-            Choice::Placeholder => self.try_placeholder(selected)?,
-            Choice::Karpenter => match self.slots.reserve_mark(selected.claim)? {
-                Ok(()) => self.to_mark.push(selected),
-                Err(blocker) => self.skipped.push(blocker),
-            },
+    /// Checks a candidate, and then starts, postpones or skips it.
+    fn try_candidate(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
+        match select::choose(self.context, self.state, &mut self.slots, selected)? {
+            Choice::Start => self.try_placeholder(selected)?,
             Choice::Held(holds) => {
                 self.skipped.extend(held_event::for_report(self.context, selected.claim, &holds));
                 match Turn::of_held(self.context, selected.claim, &holds, None) {
                     _ if holds.needs_cordon() => self.busy.push(selected),
                     // With many nodes short of time, a node's last moment can come before its last chance.
-                    own if own < turn && self.to_mark.is_empty() => self.try_held(selected, &holds)?,
+                    own if own < turn => self.try_held(selected, &holds)?,
                     own => self.queue.push(Queued { turn: own, selected, holds: Some(holds) }),
                 }
             }
-            Choice::Crowded => self.queue.push(Queued { turn: Turn::Crowded, selected, holds: None }),
             Choice::Queued => {}
             Choice::Skip(blocker) => self.skipped.push(blocker),
         }
         Ok(())
     }
 
-    /// Starts a rotation by placeholder for this candidate if it has a slot, or records the blocker.
+    /// Starts a rotation for this candidate if it has a slot, or records the blocker.
     fn try_placeholder(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
         if self.slots.admit_beside_placeholders(selected.claim) {
             match self.plan_placeholder(selected)? {
-                Ok(start) => self.by_placeholder = Some(start),
+                Ok(start) => self.found = Some(start),
                 Err(blocker) => self.skipped.push(blocker),
             }
         }
         Ok(())
     }
 
-    /// Returns the start of this candidate's rotation by placeholder, or its blocker. The dry runs come last, because each
+    /// Returns the start of this candidate's rotation, or its blocker. The dry runs come last, because each
     /// costs the API server as much as a write.
     fn plan_placeholder(&self, Selected { candidate, claim }: Selected<'a>) -> Result<Result<(Start, Intent), Blocker>, Missing> {
         let next = match placeholder::start(self.context, candidate, claim)? {
@@ -430,22 +348,12 @@ impl<'a> Search<'a> {
             if intent != Intent::AwaitJobs {
                 command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
             }
-            (Start { candidate: candidate.clone(), slots: 1, shares, command }, intent)
+            (Start { candidate: candidate.clone(), shares, command }, intent)
         }))
     }
 }
 
-/// Returns the turn that a candidate has unless it proves to be held or crowded.
+/// Returns the turn that a candidate has unless it proves to be held.
 fn earliest_turn(context: &PoolContext<'_>, state: &PoolState, Selected { candidate, claim }: Selected<'_>) -> Turn {
     Turn::of_free(context, candidate, claim, state.recovery.is_broken(&candidate.node))
-}
-
-/// Returns the finding that some Pods are evicted instead of being moved by a rollout.
-fn rollouts_do_not_fit(context: &PoolContext<'_>) -> Finding {
-    let message = format!(
-        "Placeholders can't replace {} of the nodes for which this is the last window, so Karpenter evicts some Pods that would \
-         otherwise move by a rollout. Add maintenance windows, or raise minRotationChances",
-        context.backlog.beyond_placeholder
-    );
-    Finding::new(Code::RolloutsDoNotFit, message)
 }

@@ -59,7 +59,7 @@ fn in_namespace(namespace: &str, term: Value) -> Value {
 
 #[test]
 fn the_placeholder_shrinks_after_the_record_and_before_the_rollout() {
-    for fleet in [ready(), ready().surge("maxSurge", json!(3)), ready().surge("by", json!("Karpenter"))] {
+    for fleet in [ready(), ready().surge("maxSurge", json!(3))] {
         for pair in ["record the Deployments", DELETES, CREATES, "start a rollout"].windows(2) {
             assert_in_order(&fleet, pair[0], pair[1]);
         }

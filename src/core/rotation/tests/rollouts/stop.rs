@@ -56,10 +56,10 @@ fn only_first_attempts_of_this_window_count_whose_new_pod_had_a_node() {
 
 /// Returns the cluster after the pass that counts a drain which began that long ago, and has released its slot.
 fn after_released_drain(fleet: Fleet, since: TimeDelta) -> Fleet {
-    let fleet = fleet.recorded("old", json!({"at": ago(since), "begun": ago(since), "deleted": ago(since), "reason": "Placeholder"}));
+    let fleet = slow_drains::finished(fleet, since);
     only_step(&fleet).writes().fold(fleet.clone(), |fleet, planned| {
         match apply(&planned.effect, Some(&Fresh::NodePool(fleet.load().pools["web"].clone())), "pass") {
-            Verdict::Patch(patch) if matches!(planned.effect, Effect::Pool(_, PoolWrite::Record(_))) => {
+            Verdict::Patch(patch) if matches!(planned.effect, Effect::Pool(_, PoolWrite::SlowDrains { .. })) => {
                 fleet.patch(Kind::NodePool, "web", patch.to_value())
             }
             _ => fleet,

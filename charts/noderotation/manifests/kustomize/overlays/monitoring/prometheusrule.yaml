@@ -114,7 +114,7 @@ spec:
             severity: warning
           annotations:
             summary: "{{ $value }} nodes in NodePool {{ $labels.nodepool }} expire too soon for their policy"
-            description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
+            description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless it has the drift budget."
             runbook_url: docs/runbook.md#noderotationshortlead
         - alert: NoderotationWorkloadNotBack
           expr: max_over_time(noderotation_workloads_down[5m]) > 0 or max_over_time(noderotation_new_nodes_bad[5m]) > 0
@@ -194,24 +194,6 @@ spec:
             summary: "A node in NodePool {{ $labels.nodepool }} expires in {{ $value | humanizeDuration }}"
             description: "A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready."
             runbook_url: docs/runbook.md#noderotationdeadlinenear
-        - alert: NoderotationMarkIgnored
-          expr: max_over_time(noderotation_mark_ignored[5m]) > 0
-          for: 15m
-          labels:
-            severity: warning
-          annotations:
-            summary: "Karpenter is not replacing the marked nodes in NodePool {{ $labels.nodepool }}"
-            description: "The NodePool falls back to rotation with a placeholder Pod, one node at a time."
-            runbook_url: docs/runbook.md#noderotationmarkignored
-        - alert: NoderotationDriftNotHeld
-          expr: max_over_time(noderotation_drift_not_held[5m]) > 0
-          for: 15m
-          labels:
-            severity: warning
-          annotations:
-            summary: "driftInWindows has no effect on NodePool {{ $labels.nodepool }}"
-            description: "noderotation can't write the NodePool's disruption budgets, so drifted nodes are replaced at any hour, or never. The Event DriftNotHeld reports the cause and the fix."
-            runbook_url: docs/runbook.md#noderotationdriftnotheld
         - alert: NoderotationEndlessDrift
           expr: max_over_time(noderotation_drift_endless[5m]) > 0
           for: 15m
@@ -255,7 +237,7 @@ spec:
         # minutes.
         - alert: NoderotationActionNeeded
           expr: |-
-            max_over_time(noderotation_problem{reason=~"CapacityShortage|DrainHangs|DriftBudgetMissing|NoLaunches|Ungoverned"}[5m])
+            max_over_time(noderotation_problem{reason=~"CapacityShortage|DrainHangs|DriftBudgetMissing|NoLaunches|Ungoverned|UpgradeIncomplete"}[5m])
             or max_over_time(noderotation_problem{reason="Frozen"}[5m])
               and count_over_time(max_over_time(noderotation_problem{reason="Frozen"}[10m])[23h:10m]) >= 138
           for: 1h

@@ -14,7 +14,11 @@ use noderotation_core::{
         time::{Time, format_duration},
         zone::Zone,
     },
-    policy::{Policy, drift::with_drift_budget, resolve::governing},
+    policy::{
+        Policy,
+        drift::{is_forbidden, with_drift_budget},
+        resolve::governing,
+    },
     rotation::{context::Config, notice::Notice},
     schedule::{
         derive::Derivation,
@@ -174,7 +178,7 @@ impl Scenario {
         let is_set = self.policies.values().any(|policy| policy.settings.replace_drifted);
         let mut other = self.clone();
         other.policies.values_mut().for_each(|policy| policy.settings.replace_drifted = !is_set);
-        for spec in other.pools.iter_mut().filter(|_| !is_set) {
+        for spec in other.pools.iter_mut().filter(|spec| !is_set && !is_forbidden(&spec.pool)) {
             spec.pool.spec.disruption["budgets"] = with_drift_budget(&spec.pool).into();
         }
         let otherwise = other.count_drifted(&other.rules(), &other.play_with_passes(on_day)).unwrap_or_default();

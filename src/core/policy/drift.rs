@@ -52,10 +52,9 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     (!changes.is_empty()).then(|| changes.join(", and "))
 }
 
-/// Returns the NodePool's disruption budgets with the drift budget, and without the entries of earlier versions.
+/// Returns the NodePool's disruption budgets after the drift budget, and without the entries of earlier versions.
 pub fn with_drift_budget(pool: &NodePool) -> Vec<Value> {
-    let drift_budget = (!is_forbidden(pool)).then(|| json!({"nodes": "0", "reasons": [DRIFTED]}));
-    drift_budget.into_iter().chain(budget::of_others(pool)).collect()
+    [json!({"nodes": "0", "reasons": [DRIFTED]})].into_iter().chain(budget::of_others(pool)).collect()
 }
 
 /// Returns the shell command that sets these disruption budgets in a NodePool whose list an earlier version has managed.

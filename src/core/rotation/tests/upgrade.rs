@@ -148,7 +148,8 @@ fn entries_of_the_first_versions_are_replaced_and_an_equal_one_of_the_user_stays
 fn the_records_of_the_budgets_are_removed_with_the_entries() {
     let fleet = drifted(closed()).note(keys::DRIFT_BUDGETS, json!([closed()[1]]).to_string()).note(keys::BUDGETS_PUT_BACK, "{}");
     let removals = |fleet: &Fleet| decided(fleet, &config()).sweep.len();
-    assert_eq!([&fleet, &after_all(&fleet)].map(removals), [0, 2]);
+    let replaced_in_git = with_budgets(fleet.clone(), json!([drift_budget(), default_budget()]));
+    assert_eq!([&fleet, &replaced_in_git].map(removals), [0, 2]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
     api::{budget, karpenter::NodePool, safe_text::shell_word},
     policy::{
         Conversion, Policy,
-        drift::{handover_command, with_drift_budget},
+        drift::{handover_command, is_forbidden, with_drift_budget},
     },
     schedule::window::Schedule,
 };
@@ -22,6 +22,7 @@ fn replace_budgets(schedule: &Schedule, pool: &NodePool) -> String {
     let budgets = match pool.spec.replicas {
         // No placeholder gets a node in a static NodePool, so Karpenter must replace its drifted nodes.
         Some(_) => [between_windows(schedule), budget::of_others(pool)].concat(),
+        None if is_forbidden(pool) => budget::of_others(pool),
         None => with_drift_budget(pool),
     };
     format!(

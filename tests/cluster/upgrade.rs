@@ -214,12 +214,13 @@ async fn run_released_version() -> Passes {
     // Otherwise that node would get a placeholder, and the budget would stay closed meanwhile.
     annotate_due_node(&passes, "karpenter.sh/do-not-disrupt=true").await;
     passes.plane.hold_new_nodes().unwrap();
-    for_each_pool(&passes, &POOLS[..2], "open --for 1h").await;
-    let is_mid_flight = async || {
-        let (leaving, marked) = (leaving(&passes).await, claims(&passes, |claim| annotation(claim, "hash-was").is_some()).await);
-        !leaving.is_disjoint(&marked) && leaving.iter().any(|claim| claim.starts_with("open")) && allows_drift(&passes, "open").await
-    };
-    released.until(&passes, "a mark is in flight, and a budget is open", is_mid_flight).await;
+    for_each_pool(&passes, &["marked"], "open --for 1h").await;
+    let is_marked = |claim: &Value| annotation(claim, "hash-was").is_some();
+    released.until(&passes, "a mark is in flight", async || !leaving(&passes).await.is_disjoint(&claims(&passes, is_marked).await)).await;
+    // This is last, because the next pass would close the budget for the canary.
+    for_each_pool(&passes, &["open"], "open --for 1h").await;
+    released.until(&passes, "a budget is open", async || allows_drift(&passes, "open").await).await;
+    passes.wait_for("Karpenter uses that budget", async || leaving(&passes).await.iter().any(|claim| claim.starts_with("open"))).await;
     annotate_due_node(&passes, "karpenter.sh/do-not-disrupt-").await;
     passes
 }

@@ -46,9 +46,10 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     passes.request("-l karpenter.sh/nodepool!=drift").await;
     assert!(passes.says("plan requested").await.contains("pauseWhile was not evaluated"));
 
-    assert_closed(&passes, "paused", "finds 1 series (Outage)").await;
+    // A pass only evaluates the query for a NodePool with a due node.
     passes.install(&with_drift_budget(pool("drift")).expire_after("600h")).await;
     passes.wait_for_karpenter().await;
+    assert_closed(&passes, "paused", "finds 1 series (Outage)").await;
     assert_eq!(passes.count("PausedByQuery").await, 2);
 
     pause_while(&passes, "ALERTS{").await;
@@ -69,10 +70,10 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     assert_eq!(POOLS.map(|name| history.claims(name).len()), [1; 2]);
 
     prometheus.restart().await.unwrap();
-    let replaced = POOLS.map(|name| (name, json!({"success": 1})));
-    passes.until_totals(&replaced).await;
+    passes.good_pass().await;
     assert!(passes.says("plan drift").await.contains("pauseWhile has no result"));
     assert!(passes.says("status").await.contains("pauseWhile queries returned no series"));
+    passes.until_totals(&POOLS.map(|name| (name, json!({"success": 1})))).await;
     passes.assert_rights_sufficed();
 }
 

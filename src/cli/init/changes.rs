@@ -25,10 +25,7 @@ use super::{
     selectors::{LABEL, NO_POLICY},
     unserved::average_node,
 };
-use crate::world::{
-    fleet::PoolSpec,
-    scenario::budgets::{UNDERUTILIZED, is_about},
-};
+use crate::world::{fleet::PoolSpec, scenario::budgets::UNDERUTILIZED};
 
 const KEEP_WITH_POLICY: &str = "If you ever remove the policy, remove the budget too, or drifted nodes are never replaced.";
 const SCHEDULED_DRIFT: &str =
@@ -171,7 +168,7 @@ pub(super) fn restrict_drift(pool: &NodePool, schedule: &Schedule, now: Time) ->
 /// schedules together might leave no time.
 fn scheduled_budgets(pool: &NodePool, schedule: &Schedule, now: Time, reason: &str) -> Option<Vec<Value>> {
     let (existing, new) = (budget::of_others(pool), weekly(schedule, now, reason));
-    let has_own_schedule = existing.iter().any(|entry| is_about(entry, reason) && !entry["schedule"].is_null());
+    let has_own_schedule = existing.iter().any(|entry| budget::is_about(entry, reason) && !entry["schedule"].is_null());
     (!new.is_empty() && !has_own_schedule && !is_built_in(pool) && existing.len() + new.len() <= budget::ENTRIES).then_some(new)
 }
 

@@ -86,9 +86,9 @@ pub fn has_all_reasons(entry: &Value) -> bool {
         .is_none_or(|listed| ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason))))
 }
 
-/// Whether an entry applies to drift.
-pub(crate) fn limits_drift(entry: &Value) -> bool {
-    entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|reason| reason == DRIFTED))
+/// Whether an entry applies to this disruption reason.
+pub fn is_about(entry: &Value, reason: &str) -> bool {
+    entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|one| one == reason))
 }
 
 /// Returns the entries of others that apply to all reasons and hours.
@@ -115,7 +115,7 @@ impl Budget {
             (Value::Null, Value::Null) => None,
             (schedule, duration) => Some((Cron::parse(schedule.as_str()?)?, parse_duration(duration.as_str()?)?)),
         };
-        Some(Self { nodes, limits_drift: limits_drift(entry), schedule })
+        Some(Self { nodes, limits_drift: is_about(entry, DRIFTED), schedule })
     }
 
     /// Returns the start and duration of the budget's active period at `at`, or else of the next one. `None` means

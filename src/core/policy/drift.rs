@@ -41,7 +41,7 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
         return Some("move the Pods to a custom NodePool, because EKS manages the disruption budgets of this one".into());
     }
     if pool.spec.replicas.is_some() {
-        let is_scheduled = budget::of_others(pool).iter().any(|entry| entry["schedule"].is_string() && budget::limits_drift(entry));
+        let is_scheduled = budget::of_others(pool).iter().any(|entry| entry["schedule"].is_string() && budget::is_about(entry, DRIFTED));
         let advice = "block drift only between the windows, with the scheduled disruption budgets that `noderotation init` prints";
         return (!is_scheduled || is_stopped(pool)).then(|| advice.into());
     }

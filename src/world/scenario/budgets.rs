@@ -31,16 +31,11 @@ pub(crate) fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range
     is_allowed_inside && !periods_between_windows(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
 }
 
-/// Whether a NodePool disruption budget (`entry`) applies to this disruption reason.
-pub(crate) fn is_about(entry: &Value, reason: &str) -> bool {
-    entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|one| one == reason))
-}
-
 /// Whether the NodePool's disruption budgets, ignoring those that an earlier version left, allow a disruption for `reason` at some
 /// point in `time`.
 fn allows(pool: &NodePool, reason: &str, time: Range<Time>) -> bool {
     let mut entries = budget::of_others(pool);
-    entries.retain(|entry| is_about(entry, reason));
+    entries.retain(|entry| budget::is_about(entry, reason));
     // `budget` evaluates drift, so removing the reasons makes it count these entries.
     entries.iter_mut().filter_map(Value::as_object_mut).for_each(|entry| drop(entry.remove("reasons")));
     budget::stretches(&entries, time).iter().any(|stretch| budget::allowed(&entries, 1, stretch.start) > 0)

@@ -5,10 +5,7 @@ use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::{
-    cli::Cli,
-    world::{history::is_open, scenario::budgets::is_about},
-};
+use crate::{cli::Cli, world::history::is_open};
 
 /// Too rare for nodes that live 14 days.
 const SATURDAYS: &str = "Sat 01:00-05:00";
@@ -43,7 +40,7 @@ fn allowed(pool: &Value) -> Vec<usize> {
     let entries = budget::of_others(&serde_json::from_value(pool.clone()).unwrap());
     let monday = parse_annotation("2026-12-07T00:00:00Z").unwrap();
     let of_reason = |reason| {
-        let mut entries = Vec::from_iter(entries.iter().filter(|entry| is_about(entry, reason)).cloned());
+        let mut entries = Vec::from_iter(entries.iter().filter(|entry| budget::is_about(entry, reason)).cloned());
         entries.iter_mut().for_each(|entry| entry["reasons"] = Value::Null);
         (0..168).map(move |hour| budget::allowed(&entries, 100, monday + TimeDelta::hours(hour)))
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -83,13 +83,23 @@ impl ControlPlane {
         .await
     }
 
-    /// Waits until a workload has exactly its replicas, all Ready.
+    /// Waits until a workload has exactly its replicas, all Ready, and Karpenter knows their Nodes.
     pub async fn wait_for_pods(&self, workload: &Workload) -> Result<(), Error> {
         self.wait_for(&format!("all Pods of {} are Ready", workload.name()), self.step_limit(), async || {
             let pods = self.pods_of(workload).await?;
-            Ok(pods.len() == workload.replica_count() as usize && pods.iter().all(is_ready))
+            Ok(pods.len() == workload.replica_count() as usize && pods.iter().all(is_ready) && self.are_nodes_recorded(&pods).await?)
         })
         .await
+    }
+
+    /// Whether each of Karpenter's Nodes that runs one of these Pods is named by its NodeClaim. A Pod can be Ready before that.
+    async fn are_nodes_recorded(&self, pods: &[Pod]) -> Result<bool, Error> {
+        let of_karpenter = ListParams::default().labels("karpenter.sh/nodepool");
+        let nodes = Api::<Node>::all(self.client()).list_metadata(&of_karpenter).await.attempt("list the Nodes")?;
+        let claims = self.node_claims().list(&ListParams::default()).await.attempt("list the NodeClaims")?;
+        let is_used = |node: &String| pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_ref() == Some(node)));
+        let is_recorded = |node: String| claims.iter().any(|claim| claim.data["status"]["nodeName"] == node);
+        Ok(nodes.iter().map(ResourceExt::name_any).filter(is_used).all(is_recorded))
     }
 
     /// Creates a pool with exactly `nodes` Nodes. Each has five Pods of 1 cpu, all Ready, and room for two more.

@@ -202,6 +202,8 @@ async fn loses_its_placeholder_twice(passes: &Passes) {
     let started = annotation(&passes.claim(&claim).await.unwrap(), "started-at").unwrap();
     let uid = async || passes.read(&format!("{OUR_PODS}/{placeholder}")).await["metadata"]["uid"].clone();
     let mut uids = vec![uid().await];
+    // kwok would overwrite the refusal if it were just starting the Pod.
+    passes.kubectl(&format!("wait pod {placeholder} -n {NAMESPACE} --for=condition=Ready --timeout=5m")).await;
     let refused = json!({"status": {"phase": "Failed", "reason": "OutOfcpu", "message": "Node didn't have enough resource: cpu"}});
     let arguments =
         ["patch", "pod", &placeholder, "-n", NAMESPACE, "--subresource=status", "--type=merge", "--patch", &refused.to_string()];

@@ -41,12 +41,16 @@ pub fn of_types(pool: Pool, types: &[&str]) -> Pool {
 /// instance of 8 cpus. So the replacement never comes.
 pub async fn fill_and_stall(plane: &ControlPlane, pool: &Pool, nodes: u32, away: u32) -> Workload {
     let workload = fill(plane, pool, nodes, away).await;
-    // With KWOK, Karpenter counts the requests of a Node's first Pods.
-    let claims = plane.node_claims_of(pool.name()).await.unwrap();
-    let used = claims.iter().map(|claim| claim.data["status"]["capacity"]["cpu"].as_str().unwrap().parse::<u32>().unwrap());
-    let limits = json!({"cpu": (used.sum::<u32>() + 6).to_string()});
+    let limits = json!({"cpu": (counted_cpus(plane, pool.name()).await + 6).to_string()});
     plane.install(&pool.clone().limits(limits)).await.unwrap();
     workload
+}
+
+/// Returns the cpus that count toward a pool's limits. With KWOK, those are the requests of the Pods for which each Node was
+/// launched, and on a busy machine that may be only the first.
+pub async fn counted_cpus(plane: &ControlPlane, pool: &str) -> u32 {
+    let claims = plane.node_claims_of(pool).await.unwrap();
+    claims.iter().map(|claim| claim.data["status"]["capacity"]["cpu"].as_str().unwrap().parse::<u32>().unwrap()).sum()
 }
 
 /// Creates part-filled Nodes. The PodDisruptionBudget has this `maxUnavailable`.

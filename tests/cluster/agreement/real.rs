@@ -15,6 +15,7 @@ use crate::{
     chronicle::{Chronicle, Version},
     passes::{LIMIT, Passes},
     policy::now,
+    pools::counted_cpus,
 };
 
 const PAUSE: Duration = Duration::from_millis(300);
@@ -105,9 +106,7 @@ async fn fill(plane: &ControlPlane, scene: &Scene) {
     } else {
         plane.wait_for_claims(scene.name, 1, "Initialized").await.unwrap();
     }
-    // With KWOK, Karpenter counts the requests of a Node's first Pods.
-    let (count, cpus) = scene.pods;
-    if let Some(patch) = scene.stalled(count * cpus) {
+    if let Some(patch) = scene.stalled(counted_cpus(plane, scene.name).await) {
         let patch = patch.to_string();
         plane.run_kubectl(&["patch", "nodepool", scene.name, "--type=merge", "--patch", &patch], "").await.unwrap();
     }

@@ -51,8 +51,19 @@ const POD_READY: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn simulated_and_real_clusters_have_the_same_history() {
-    let scenes = scene::scenes();
-    let in_world = tokio::task::spawn_blocking(|| embedded::play(&scene::scenes(), &embedded::model()));
+    assert_same_history(scene::scenes()).await;
+}
+
+/// The forecast for Karpenter alone rests on this.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn karpenter_replaces_drifted_nodes_in_both_alike() {
+    assert_same_history(scene::of_drift()).await;
+}
+
+async fn assert_same_history(scenes: Vec<scene::Scene>) {
+    let copy = scenes.clone();
+    let in_world = tokio::task::spawn_blocking(move || embedded::play(&copy, &embedded::model()));
     let real = real::play(&scenes).await;
     let world = in_world.await.unwrap();
     let differences = compare::differences(&world, &real.rows, real.slowest);

@@ -113,6 +113,9 @@ impl Models for Served {
             let spec = json::from_value::<NodePool>(after).unwrap().spec;
             world.pools[pool].spec.pool.spec = spec.clone();
             world.view.pools.get_mut(name).unwrap().spec = spec;
+            if patch["spec"]["template"].is_object() {
+                world.change_template(pool);
+            }
         }
     }
 

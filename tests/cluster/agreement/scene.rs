@@ -135,7 +135,16 @@ fn patient() -> Deed {
     Deed::Policy(json!({"spec": {"surge": {"readyTimeout": "3m"}}}))
 }
 
-/// All scenes. No two events of a pool may race, unless the test compares their order.
+/// The scenes in which Karpenter replaces a node for drift, and no pass does anything.
+pub fn of_drift() -> Vec<Scene> {
+    let new_ami = json!({"spec": {"disruption": {"budgets": [{"nodes": "1"}]}, "template": {"metadata": {"labels": {"ami": "new"}}}}});
+    let drifted =
+        |name| Scene { end: "gone a", ..Scene::new(name) }.field("ageThreshold", json!("100h")).deed(&[], 0, Deed::Pool(new_ami.clone()));
+    // In the second, another Node has room.
+    vec![drifted("drifted"), Scene { pods: (1, 5), spare: true, ..drifted("roomy") }]
+}
+
+/// The scenes of rotations. No two events of a pool may race, unless the test compares their order.
 pub fn scenes() -> Vec<Scene> {
     vec![
         // One Pod after the other, because of the PodDisruptionBudget.

@@ -20,9 +20,9 @@ pub(super) fn incomplete(policy: &Policy, schedule: &Schedule, pool: &NodePool) 
 
 fn replace_budgets(schedule: &Schedule, pool: &NodePool) -> String {
     let budgets = match pool.spec.replicas {
+        _ if is_forbidden(pool) => budget::of_others(pool),
         // No placeholder gets a node in a static NodePool, so Karpenter must replace its drifted nodes.
         Some(_) => [between_windows(schedule), budget::of_others(pool)].concat(),
-        None if is_forbidden(pool) => budget::of_others(pool),
         None => with_drift_budget(pool),
     };
     format!(

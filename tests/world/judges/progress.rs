@@ -154,7 +154,7 @@ fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
     claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
 }
 
-/// Whether its Node is Ready and not opted out, and its Pods can move with their data.
+/// Whether its Node is Ready, neither opted out nor cordoned for another rotation, and its Pods can move with their data.
 fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let Some(node) = claim.node().and_then(|node| pool.nodes.get(node)) else { return false };
     let is_protected = node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true");
@@ -164,7 +164,9 @@ fn is_sound(cluster: &Snapshot, pool: &Pool, claim: &NodeClaim) -> bool {
     let can_move = pool.movable.contains(&claim.metadata.name) && !has_volume && !cluster.pods_on(claim).any(is_tied);
     let host = &cluster.destination(pool).object;
     let is_accepted = pool.object.successor().is_none() || cluster.pods_on(claim).all(|pod| refusal(&pod.object, host, None).is_none());
-    node.is_ready() && !is_opted_out && can_move && is_accepted
+    // Another rotation has rejected it as a host, and keeps its own Pods off it until they have all moved.
+    let is_rejected = node.metadata.annotation(keys::CORDONED).is_some() && !pool.is_anchored(&claim.metadata.name);
+    node.is_ready() && !is_opted_out && !is_rejected && can_move && is_accepted
 }
 
 /// By the documented formula, less the time of one rotation. Drift alone is left to Karpenter.

@@ -107,6 +107,12 @@ pub fn pinned_node(pod: &Pod) -> Option<&str> {
     name.values.as_ref()?.first().map(String::as_str)
 }
 
+/// Whether the Pod gets devices, such as GPUs, by a ResourceClaim. Its requests don't show those. A DaemonSet's Pod doesn't
+/// count, because each node has one.
+pub(crate) fn claims_devices(pod: &Pod) -> bool {
+    !is_daemonset(pod) && pod.spec.iter().flat_map(|spec| &spec.resource_claims).any(|claims| !claims.is_empty())
+}
+
 /// Whether the Pod uses a PersistentVolumeClaim.
 pub fn has_volume(pod: &Pod) -> bool {
     volume_claims(pod).next().is_some()

@@ -23,6 +23,7 @@ mod commands;
 mod daemon_sets;
 mod delivery;
 mod deploy_tools;
+mod devices;
 mod doomed;
 mod drains;
 mod expiry;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use k8s_openapi::{
     api::core::v1::{
-        ContainerPort, LocalObjectReference, NodeAffinity, PodAffinity, PodAntiAffinity, PodCondition, PodSecurityContext,
-        ResourceRequirements, SecurityContext, Toleration, TopologySpreadConstraint,
+        ContainerPort, LocalObjectReference, NodeAffinity, PodAffinity, PodAntiAffinity, PodCondition, PodResourceClaim,
+        PodSecurityContext, ResourceRequirements, SecurityContext, Toleration, TopologySpreadConstraint,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time},
 };
@@ -49,6 +49,7 @@ pub struct PodSpec {
     pub node_selector: Option<Shared<BTreeMap<String, String>>>,
     pub overhead: Option<BTreeMap<String, Quantity>>,
     pub priority_class_name: Option<String>,
+    pub resource_claims: Option<Vec<PodResourceClaim>>,
     pub resources: Option<ResourceRequirements>,
     pub restart_policy: Option<String>,
     /// Set on placeholders, and never read.

@@ -9,7 +9,7 @@ use k8s_openapi::{
 };
 
 use super::{
-    containers_and_sidecars, is_completed, is_daemonset, is_placeholder, pod_name,
+    claims_devices, containers_and_sidecars, is_completed, is_daemonset, is_placeholder, pod_name,
     requests::{effective_requests, moves},
     required_terms, will_be_recreated,
 };
@@ -52,6 +52,12 @@ pub(crate) fn lack_of(resource: &str, moving: &[&Pod], host: &Node, staying: &[&
     let (wanted, free) = (requested(moving), offered.saturating_sub(requested(staying)).max(Quantity::ZERO));
     (wanted > free)
         .then(|| format!("they request {} of {resource}, and it has {} free", wanted.canonical(resource), free.canonical(resource)))
+}
+
+/// Returns a message if both a `moving` Pod and a `staying` one have a ResourceClaim. Passes don't read which devices are free.
+pub(crate) fn lack_of_devices(moving: &[&Pod], staying: &[&Pod]) -> Option<String> {
+    let [pod, other] = [moving, staying].map(|pods| pods.iter().copied().find(|pod| claims_devices(pod)).map(pod_name));
+    Some(format!("Pod {} has a ResourceClaim, and Pod {} may hold the devices", pod?, other?))
 }
 
 /// Returns why a Pod can't run on `host`: one of `taints`, a label, or a conflict with one of the Pods `there`.

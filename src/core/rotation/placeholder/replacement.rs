@@ -127,7 +127,8 @@ fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &N
     Ok(fit::lack_of_slots(moving.len().saturating_sub(excused), host, &staying)
         .filter(|_| !is_empty_and_of_old_type(context, claim, host, &staying))
         .or_else(|| fit::first_refusal(&moving, host, &staying))
-        .or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack)))
+        .or_else(|| unknown_to_karpenter(claim, old).iter().find_map(lack))
+        .or_else(|| fit::lack_of_devices(&moving, &staying).filter(|_| !are_own(context, claim, &staying))))
 }
 
 /// Whether `host` has the old node's instance type, and runs no workload but those that this attempt has moved there.

@@ -66,6 +66,16 @@ fn the_drain_waits_until_the_replacement_has_enough_of_it_free() {
 }
 
 #[test]
+fn a_pod_with_a_resource_claim_gets_a_whole_node_on_which_no_other_has_one() {
+    let with_gpu = |fleet: Fleet, pod: &str| fleet.change(Kind::Pod, pod, |pod| pod.spec("resourceClaims", json!([{"name": "gpu"}])));
+    assert_eq!(requested(&with_gpu(due(), "app-a")), resources(&[("cpu", "3800m")]));
+    assert_eq!(requested(&with_gpu(due().agent("node-a", "True"), "agent-node-a")), resources(&[("cpu", "1")]));
+    let beside_other = with_gpu(on_whole_node(mins(5)), "app-a").pod("other", "node-b", |pod| pod);
+    assert_step_contains(&beside_other, &[DRAINS]);
+    assert_step_contains(&with_gpu(beside_other, "other"), &["Pod shop/other may hold the devices", "cordon node-b"]);
+}
+
+#[test]
 fn the_failure_names_it() {
     let never = using(on_whole_node(mins(16)), "example.com/fuse", "2");
     assert_step_contains(&never, &["RotationFailed", "they request 2 of example.com/fuse, and it has 0 free"]);

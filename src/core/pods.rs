@@ -141,11 +141,11 @@ pub fn runs_to_completion(pod: &Pod) -> bool {
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))
 }
 
-/// Returns whether a Pod that could run to completion may be a service instead, such as an idle CI runner: it has run for
-/// 6 hours, and its controller is no Job.
+/// Returns whether a Pod that could run to completion may be a service instead, such as an idle CI runner or a notebook: it
+/// has run for 6 hours, and no Job controls it.
 pub fn may_never_complete(pod: &Pod, now: Time) -> bool {
     let has_run_long = start_time(pod).is_some_and(|started| now - started >= TimeDelta::hours(6));
-    runs_to_completion(pod) && has_run_long && controller(pod).is_some_and(|owner| owner.kind != "Job")
+    runs_to_completion(pod) && has_run_long && controller(pod).is_none_or(|owner| owner.kind != "Job")
 }
 
 /// Whether the Pod has all these labels.

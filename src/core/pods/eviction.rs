@@ -140,9 +140,12 @@ impl HeldPod<'_> {
         self.holds.iter().any(|hold| hold.cause == Cause::LocalVolume) && !allows_eviction(self.pod)
     }
 
-    /// Whether a forced drain would end a service that nothing recreates, and its owner has not accepted that.
-    pub(crate) fn would_be_lost(&self) -> bool {
-        is_ownerless(self.pod) && !self.ends_by_itself() && !allows_eviction(self.pod)
+    /// Whether the Pod has no owner, and a forced drain would end a service that its owner has not given up. Without a
+    /// `grace` period, the drain could instead wait forever for one that may never complete.
+    pub(crate) fn would_be_lost(&self, grace: Option<TimeDelta>, now: Time) -> bool {
+        let ends_in_time = self.holds.iter().all(|hold| matches!(hold.cause, Cause::Terminating | Cause::ProtectedForAWhile));
+        let may_hang = grace.is_none() && may_never_complete(self.pod, now) && !ends_in_time;
+        is_ownerless(self.pod) && (may_hang || (!self.ends_by_itself() && !allows_eviction(self.pod)))
     }
 
     /// Whether a forced drain would kill work that may still finish. Only its owner can say that a long-running Pod is idle.

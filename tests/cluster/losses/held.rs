@@ -1,6 +1,6 @@
 //! Pods and volumes that would not come back hold their nodes at the last chance, and every screen names them.
 
-use control_plane::Workload;
+use control_plane::{Pool, Workload};
 use futures::future::join_all;
 use noderotation_core::api::keys;
 use serde_json::{Value, json};
@@ -95,6 +95,27 @@ async fn what_would_not_come_back_holds_its_node_until_its_owner_gives_it_up() {
     let (plain, forced) = (json!({"success": 1}), json!({"success": 1, "drainsForced": 1}));
     passes.until_totals(&[("pinned", plain.clone()), ("scaled-down", plain), ("training", forced.clone()), ("ownerless", forced)]).await;
     passes.assert_rights_sufficed();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_notebook_is_only_deleted_with_move_evict_and_a_grace_period_and_no_drain_hangs_on_it() {
+    let passes = start_for_forced_drains().await;
+    let without_grace = Pool::new("never-forced").label("rotate", "never-forced").budget("0").expire_after("12h");
+    passes.launch(&without_grace, &Workload::new("first", "never-forced").without_budget()).await;
+    let notebook = json!({"metadata": {"ownerReferences": null}, "spec": {"restartPolicy": "OnFailure"}});
+    let pools = ["forced", "never-forced"];
+    join_all(pools.map(|pool| launch_protected(&passes, pool, notebook.clone()))).await;
+    join_all(pools.map(|pool| open_last_window(&passes, pool))).await;
+
+    passes.keep_running(GRACE).await;
+    assert_are_held(&passes, &pools).await;
+    passes.kubectl(&format!("annotate pods forced never-forced {}={}", keys::MOVE, keys::BY_EVICTION)).await;
+    passes.until_totals(&[("forced", json!({"success": 1, "drainsForced": 1}))]).await;
+    assert_are_held(&passes, &pools[1..]).await;
+    assert_screens_say(&passes, &["Delete the Pod when it is no longer needed"]).await;
+    passes.kubectl("delete pod never-forced").await;
+    passes.until_totals(&[("never-forced", json!({"success": 1}))]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

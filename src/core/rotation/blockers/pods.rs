@@ -87,7 +87,8 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<
     let Some(first) = held.first() else { return Ok(None) };
     let until = spared_until(context, claim, &held);
     let working = held.iter().find(|held| until.is_some() && held.would_lose_work(context.now));
-    let (kind, deciding) = match (held.iter().find(|held| held.would_lose_data()), held.iter().find(|held| held.would_be_lost())) {
+    let ownerless = held.iter().find(|held| held.would_be_lost(claim.spec.grace(), context.now));
+    let (kind, deciding) = match (held.iter().find(|held| held.would_lose_data()), ownerless) {
         (Some(with_data), _) => (BlockerKind::LocalVolume, with_data),
         (None, Some(ownerless)) => (BlockerKind::NoOwner, ownerless),
         _ if working.is_some() || held.iter().all(HeldPod::ends_by_itself) => (BlockerKind::Work, working.unwrap_or(first)),

@@ -8,7 +8,7 @@ use crate::{
     pods::{
         budgets::{awaits_a_successor, in_namespace_of},
         eviction::{self, Cause, HeldPod},
-        has_volume, limits, may_never_complete, pod_name, runs_to_completion,
+        has_volume, is_ownerless, limits, may_never_complete, pod_name, runs_to_completion,
         workload::Workload,
     },
     rotation::{context::PoolContext, rollouts},
@@ -20,14 +20,15 @@ const DOWNTIME: &str = "That means downtime for a single replica";
 /// that may never end while Jobs are spared, or else the first that doesn't end by itself, or else the first.
 pub(crate) fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>], spares_jobs: bool) -> Option<String> {
     let with_data = held.iter().find(|held| held.would_lose_data());
-    if with_data.is_none() && held.iter().any(HeldPod::would_be_lost) {
+    if with_data.is_none() && held.iter().any(|held| held.would_be_lost(claim.spec.grace(), context.now)) {
         return Some(release_from_ownerless_pod(claim));
     }
     let may_be_idle = |held: &&HeldPod<'_>| held.would_lose_work(context.now) && may_never_complete(held.pod, context.now);
     if let Some(HeldPod { pod, .. }) = held.iter().find(may_be_idle).filter(|_| spares_jobs && with_data.is_none()) {
+        let template = if is_ownerless(pod) { "" } else { " and its template" };
         return Some(format!(
-            "If Pod {} only waits for work, annotate it and its template with {}: {}. The node's last window then kills such Pods once \
-             they are 6 hours old, even if they are busy",
+            "If Pod {} only waits for work, annotate it{template} with {}: {}. The node's last window then kills such Pods once they \
+             are 6 hours old, even if they are busy",
             pod_name(pod),
             keys::MOVE,
             keys::BY_EVICTION

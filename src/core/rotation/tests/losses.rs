@@ -175,17 +175,32 @@ fn its_drain_begins_if_it_is_requested_or_would_not_be_forced_before_the_deadlin
 }
 
 #[test]
-fn move_evict_only_gives_up_a_pod_that_has_run_for_six_hours_under_another_controller_than_a_job() {
+fn move_evict_only_gives_up_a_pod_that_has_run_for_six_hours_and_belongs_to_no_job() {
     let runner = |patch: Value| troubles::add(at_last_chance(), BlockerKind::Work).patch(Kind::Pod, "app-a", patch);
     let started = |since| runner(json!({"status": {"startTime": ago(since)}}));
     let ownerless = runner(json!({"metadata": {"ownerReferences": null}}));
     let job = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "app", "uid": "app", "controller": true});
     let fleets = [started(hours(6)), runner(json!({"metadata": {"ownerReferences": [job]}})), ownerless];
-    assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", ""]);
+    assert_eq!(fleets.each_ref().map(starts), [STARTS_A, "", STARTS_A]);
     assert_step_contains(&started(hours(6)), &["create the placeholder of a"]);
     assert_step_contains(&started(hours(6) - secs(1)), &[CORDONS_A]);
     let unannotated = runner(json!({"metadata": {"annotations": {keys::MOVE: null}}}));
     assert_step_contains(&unannotated, &["web: idle", "this one may expire", "If Pod shop/app-a only waits for work, annotate it"]);
+}
+
+#[test]
+fn no_drain_begins_that_would_wait_forever_for_a_notebook() {
+    let notebook = |patch: Value| {
+        let ownerless = json!({"metadata": {"ownerReferences": null}, "spec": {"restartPolicy": "OnFailure"}});
+        troubles::add(without_grace(at_last_chance()), BlockerKind::Work).patch(Kind::Pod, "app-a", merged(ownerless, &patch))
+    };
+    for annotation in [json!(keys::BY_EVICTION), Value::Null] {
+        let fleet = notebook(json!({"metadata": {"annotations": {keys::MOVE: annotation}}}));
+        assert_step_contains(&fleet, &["web: idle", "left to expire", "Delete the Pod when it is no longer needed"]);
+    }
+    let task = notebook(json!({"status": {"startTime": ago(hours(5))}}));
+    let for_a_while = notebook(json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "721h"}}}));
+    assert_eq!([task, for_a_while].each_ref().map(starts), [STARTS_A; 2]);
 }
 
 #[test]

@@ -48,6 +48,8 @@ pub enum Exception {
     RolloutOvertaken,
     /// It is the one node that a halted NodePool tries, or one on which its broken workloads fail.
     Retry,
+    /// The node was at its last chance in a halt, and no workload had broken in that window, or in six hours.
+    LastChanceInHalt,
     /// A user has requested the node, with its local volumes and Jobs.
     LossRequested,
     /// The Pod that is lost has `noderotation.io/move: evict`.

@@ -79,17 +79,19 @@ struct Known {
 }
 
 impl Known {
-    /// Whether a safeguard may hold the pool's nodes: in an incident, or for its own workloads or DaemonSets.
+    /// Whether a safeguard may hold the pool's nodes: in an incident, for its own workloads or DaemonSets, or for its successor.
     fn is_safeguarded(&mut self, history: &History, moment: &Moment, pool: &Pool) -> bool {
         let cluster = &moment.cluster;
         let runs_here = |service: &Service| service.pods.iter().any(|pod| pod.node().is_some_and(|node| pool.nodes.contains_key(node)));
         self.workloads.extend((0..cluster.services.len()).filter(|index| runs_here(&cluster.services[*index])));
-        let has_failing_daemon_set = cluster.with_siblings(pool).any(|pool| !pool.failing_daemon_sets.is_empty());
+        let destination = cluster.destination(pool);
+        let has_failing_daemon_set = cluster.with_siblings(pool).chain([destination]).any(|pool| !pool.failing_daemon_sets.is_empty());
         let has_trouble = has_failing_daemon_set || self.workloads.iter().any(|index| is_ill(cluster, &cluster.services[*index]));
         self.has_had_trouble |= has_trouble;
         let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
-        let is_halted = self.has_had_trouble && last_pass.is_some_and(|pass| pass.gauges_of(pool.name()).is_halted);
-        cluster.is_incident || has_trouble || is_halted
+        let is_halted = |pool: &Pool| last_pass.is_some_and(|pass| pass.gauges_of(pool.name()).is_halted);
+        let is_successor_halted = destination.name() != pool.name() && is_halted(destination);
+        cluster.is_incident || has_trouble || (self.has_had_trouble && is_halted(pool)) || is_successor_halted
     }
 }
 

@@ -1,6 +1,7 @@
 //! No drain brings the loss of data, of a Job's work or of a workload forward, on real Karpenter. `make verify` runs it on
 //! the oldest version, too.
 
+mod halt;
 mod held;
 
 use chrono::TimeDelta;

@@ -60,6 +60,7 @@ mod placement;
 mod policy;
 mod pools;
 mod preferences;
+mod primaries;
 mod protected;
 mod recovery;
 mod refusals;

@@ -85,8 +85,8 @@ fn a_false_halt_lasts_until_a_workload_is_deleted_the_ami_changes_or_a_healthy_n
     }
 }
 
-#[test]
-fn a_failing_node_is_also_retried_if_it_runs_healthy_pods() {
+/// Returns bad nodes, and a workload beside each database that runs on them all the same.
+fn with_robust_workloads() -> Scenario {
     let mut scenario = databases(NIGHTS);
     let spec = &mut scenario.pools[0];
     // Each fits only beside the database that it moves with.
@@ -95,8 +95,22 @@ fn a_failing_node_is_also_retried_if_it_runs_healthy_pods() {
         spec.placed.push(Placed { workload, nodes: vec![node.node.clone()] });
     }
     scenario.pod_fault.as_mut().unwrap().workloads = "on-";
-    let told = play(&scenario);
+    scenario
+}
+
+#[test]
+fn a_failing_node_is_also_retried_if_it_runs_healthy_pods() {
+    let told = play(&with_robust_workloads());
     assert_eq!((down(&told), days_of(&told, Event::Draining)), (2, vec![0, 0, 1, 1]));
+}
+
+#[test]
+fn the_healthy_pods_of_a_failing_node_do_not_vouch_for_a_second_bad_ami() {
+    let mut scenario = with_robust_workloads();
+    scenario.policy["surge"]["maxSurge"] = serde_json::json!(3);
+    scenario.meddling.push((at(0, 12), Meddling::ChangeTemplate));
+    let told = play(&scenario);
+    assert_eq!((down(&told), old_nodes(&told)), (3, NODES - 3), "only one canary");
 }
 
 #[test]

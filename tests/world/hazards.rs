@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use crate::{
     at_risk,
     canary::{oldest, terminate_in, with_single_workloads},
-    failing_pods,
+    databases, failing_pods,
     failing_pods::Theme,
     motion, moves, rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
@@ -55,6 +55,12 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     if Theme::of(&scenario) == Some(Theme::Losses) {
         at_risk::add(&mut scenario);
     }
+    if Theme::of(&scenario).is_none() && scenario.seed % 5 >= 3 {
+        databases::add_some(&mut scenario);
+    }
+    if Theme::of(&scenario).is_none() && scenario.seed % 3 == 1 {
+        add_dead_workloads(&mut scenario);
+    }
     if Theme::of(&scenario).is_none() && scenario.seed % 5 == 1 {
         moves::add(&mut scenario);
     }
@@ -86,6 +92,15 @@ fn add_canary_troubles(scenario: &mut Scenario) {
     } else {
         oldest(scenario).job = Some(NEVER);
         scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::hours(rng.random_range(50..150))));
+    }
+}
+
+/// Adds two single replicas that run, but can never start again, as after the clean-up of a registry.
+fn add_dead_workloads(scenario: &mut Scenario) {
+    let spec = &mut scenario.pools[0];
+    for (index, node) in spec.nodes.iter().rev().cycle().take(2).enumerate() {
+        let workload = WorkloadSpec { ready_after: NEVER..=NEVER, ..at_risk::small(&format!("dead-{index}")) };
+        spec.placed.push(Placed { workload, nodes: vec![node.node.clone()] });
     }
 }
 

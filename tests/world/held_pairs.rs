@@ -5,7 +5,10 @@ mod night;
 use std::collections::BTreeMap;
 
 use noderotation::world::fleet::NodeSpec;
-use noderotation_core::rotation::{blocker_table::BlockerKind, testing::kinds_of_holds};
+use noderotation_core::{
+    api::keys,
+    rotation::{blocker_table::BlockerKind, testing::kinds_of_holds},
+};
 
 use crate::{
     scenario::{Meddling, Scenario, begin},
@@ -14,9 +17,10 @@ use crate::{
 use night::{Trouble, at, drained_at};
 
 const ILL: Trouble = Trouble::Hold(BlockerKind::WorkloadDown);
+const PRIMARIES: [Trouble; 2] = [Trouble::Primary { is_stuck: false }, Trouble::Primary { is_stuck: true }];
 
 fn troubles() -> Vec<Trouble> {
-    kinds_of_holds().into_iter().map(Trouble::Hold).chain([Trouble::LongJob]).collect()
+    kinds_of_holds().into_iter().map(Trouble::Hold).chain([Trouble::LongJob]).chain(PRIMARIES).collect()
 }
 
 #[test]
@@ -55,6 +59,24 @@ fn a_node_that_is_replaced_alone_is_also_replaced_beside_another_held_node() {
         wrong.extend(told.wrong.iter().map(|objection| format!("{pair:?}: {objection}")));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_primary_is_only_replaced_if_it_switches_over() {
+    assert_eq!(PRIMARIES.map(|primary| drained_at(&play_cleanly(&night::with([Some(primary), None])), 0).is_some()), [true, false]);
+}
+
+#[test]
+fn a_free_node_passes_a_halt_beside_each_held_one_and_so_does_that_if_its_last_chance_frees_it() {
+    for trouble in troubles().into_iter().step_by(control_plane::one_in(8)) {
+        let night = night::in_halt([Some(trouble), None]);
+        let mut unhalted = night.clone();
+        unhalted.pools[0].pool.metadata.annotations.remove(keys::MOVED);
+        let [ours, usual] = [night, unhalted].map(|night| play(&night, None, None));
+        assert_eq!(ours.wrong, [""; 0], "{trouble:?}");
+        let is_expected = drained_at(&usual, 0).is_some() && !PRIMARIES.contains(&trouble);
+        assert_eq!([0, 1].map(|node| drained_at(&ours, node).is_some()), [is_expected, true], "{trouble:?}");
+    }
 }
 
 /// Plays a night to which no judge objects.

@@ -2,10 +2,11 @@
 
 use chrono::TimeDelta;
 use noderotation::world::{
+    fleet::{NodeSpec, Placed, WorkloadSpec},
     history::Event,
     models::pod_fault::{FaultyNodes, PodFault, Symptom},
 };
-use noderotation_core::api::time::later;
+use noderotation_core::api::{keys, time::later};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
@@ -72,6 +73,32 @@ fn drifted_nodes_move_to_the_successor() {
     let told = play(&moving(databases()));
     assert_eq!(at_the_end(&told), [0, 6, 0]);
     assert!(told.world.history.iter().all(|entry| entry.event != Event::Drifted));
+}
+
+#[test]
+fn a_successor_that_has_halted_or_is_frozen_gets_no_further_pods() {
+    let mut scenario = moving(databases());
+    let own = &databases().pools[0];
+    let nodes = own.nodes[..2].iter().map(|node| NodeSpec {
+        claim: format!("{NEXT}-{}", node.claim),
+        node: format!("{NEXT}-{}", node.node),
+        ..node.clone()
+    });
+    scenario.pools[1].nodes = nodes.collect();
+    for node in scenario.pools[1].nodes.clone() {
+        let workload = WorkloadSpec { name: format!("on-{}", node.claim), ..own.placed[0].workload.clone() };
+        scenario.pools[1].placed.push(Placed { workload, nodes: vec![node.node] });
+    }
+    scenario.pod_fault =
+        Some(PodFault { period: at(0, 0)..at(9, 0), symptom: Symptom::NeverReady, nodes: FaultyNodes::New, workloads: "" });
+    scenario.meddling.truncate(1);
+    scenario.meddling.push((at(0, 12), Meddling::NewAmiIn(0)));
+
+    let mut frozen = scenario.clone();
+    frozen.pools[1].pool.metadata.annotations.insert(keys::FREEZE.into(), "2027-01-01T00:00:00Z".into());
+    assert_eq!(at_the_end(&play(&frozen)), [6, 2, 0]);
+    scenario.meddling.insert(1, (at(0, 0), Meddling::NewAmiIn(1)));
+    assert_eq!(at_the_end(&play(&scenario)), [6, 2, 2]);
 }
 
 #[test]

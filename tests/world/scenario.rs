@@ -28,6 +28,7 @@ use serde_json::{Value, json};
 
 use crate::{
     admission::{LIMITS, LimitRange},
+    databases::Reaction,
     failing_pods::Theme,
     hazards, mixed,
     noise::Noise,
@@ -60,6 +61,8 @@ pub struct Scenario {
     pub pod_fault: Option<PodFault>,
     /// The noisy workloads, by name.
     pub noise: Vec<(String, Noise)>,
+    /// The databases that have an operator, by name.
+    pub databases: Vec<(String, Reaction)>,
     /// Whether nothing but a `pod_fault` gives a reason for an alert. Without one, the judge of quiet reads the history.
     pub is_healthy: bool,
     /// Faults and the operator's deeds end after this time.
@@ -217,6 +220,7 @@ impl Scenario {
             model: Model::default(),
             pod_fault: None,
             noise: Vec::new(),
+            databases: Vec::new(),
             is_healthy: false,
             trouble: TimeDelta::zero(),
             length: TimeDelta::hours(12 * 24 + 12),

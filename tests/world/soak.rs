@@ -37,6 +37,7 @@ use noderotation_core::{
 use serde_json::json;
 
 use crate::{
+    databases::Operators,
     defects::Defect,
     faulty_cluster::FaultyCluster,
     judges::{history::History, objections},
@@ -64,6 +65,8 @@ pub struct Told {
     pub price: Price,
     /// The holds that each of the scenario's observed NodeClaims has had.
     pub holds: BTreeMap<String, BTreeSet<BlockerKind>>,
+    /// The database of each switchover or restart by its operator.
+    pub interruptions: Vec<String>,
     pub history: History,
     /// The cluster at the end.
     pub world: World,
@@ -92,6 +95,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         waiting: Vec::new(),
         stopped_until: begin(),
         kubelets: Kubelets::new(&scenario.noise),
+        operators: Operators::new(&scenario.databases),
     };
     let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| player.play()));
     let cluster = player.cluster;
@@ -119,6 +123,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         exceptions,
         price,
         holds: cluster.holds.into_inner(),
+        interruptions: player.operators.interruptions,
         history: cluster.history.into_inner(),
         world: cluster.world.into_inner(),
         pushed: cluster.pushed.into_inner(),
@@ -137,6 +142,7 @@ struct Player<'a> {
     /// No pass runs before then.
     stopped_until: Time,
     kubelets: Kubelets<'a>,
+    operators: Operators<'a>,
 }
 
 impl Player<'_> {
@@ -150,12 +156,14 @@ impl Player<'_> {
         let mut last_pass = begin();
         loop {
             let now = self.cluster.now();
+            self.operate_databases();
             if self.cluster.take_changed() {
                 wake = Some(now);
             }
             let pass = wake.map(|wake| tick(self.cluster.config.cadence, wake.max(now).max(self.stopped_until)));
             let deed = self.agenda.iter().map(|(at, _)| now.max(*at)).min();
-            let moments = [pass, self.cluster.next_due(), deed, self.kubelets.next, last_start.map(|at| at.max(now))];
+            let moments =
+                [pass, self.cluster.next_due(), deed, self.kubelets.next, self.operators.next(), last_start.map(|at| at.max(now))];
             let Some(next) = moments.into_iter().flatten().min().filter(|next| *next <= end) else { break };
             self.cluster.advance(next);
             let previous = tick(self.cluster.config.cadence, next) - self.cluster.config.cadence;
@@ -216,6 +224,13 @@ impl Player<'_> {
     fn meddle(&mut self, now: Time) {
         for (_, what) in self.agenda.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
             self.do_it(now, &what);
+        }
+    }
+
+    fn operate_databases(&mut self) {
+        if !self.scenario.databases.is_empty() {
+            self.operators.act(&mut self.cluster.world.borrow_mut());
+            self.cluster.watch();
         }
     }
 

@@ -1,5 +1,7 @@
 //! Describes when and why nodes are replaced, for the screens that show a forecast.
 
+use std::mem::discriminant;
+
 use noderotation_core::{
     api::{
         budget::NO_DRIFT,
@@ -12,7 +14,7 @@ use noderotation_core::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Estimate, Fate, LastResort, NodeEstimate, Obstacle},
+            estimate::{DespiteHalt, Estimate, Fate, LastResort, NodeEstimate, Obstacle},
             incident::unfreeze_command,
         },
     },
@@ -135,7 +137,7 @@ fn describe_obstacle(obstacle: &Obstacle, calendar: Calendar) -> String {
 /// Returns one sentence for each kind of problem among these nodes, with the date and cause of its first node.
 pub(crate) fn summarize_problems<'a>(nodes: impl IntoIterator<Item = &'a NodeEstimate>, calendar: Calendar) -> Vec<Styled> {
     let mut groups: Vec<(&NodeEstimate, usize)> = Vec::new();
-    let kind = |node: &NodeEstimate| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
+    let kind = |node: &NodeEstimate| (discriminant(&node.fate), node.obstacle.as_ref().map(discriminant), node.despite_halt);
     for node in nodes {
         match groups.iter_mut().find(|(first, _)| kind(first) == kind(node)) {
             Some((_, count)) => *count += 1,
@@ -153,7 +155,11 @@ fn describe_problem(first: &NodeEstimate, count: usize, calendar: Calendar) -> O
         Fate::Leaving if first.hangs_on().is_some() => {
             Styled(format!("{}: {why}", counted(count, "drain is blocked", "drains are blocked")), Tone::Bad)
         }
-        Fate::Replaced(at) if first.is_canary_of_halt() => {
+        Fate::Replaced(at) if first.despite_halt == Some(DespiteHalt::Failing) => {
+            let nodes = counted(count, "failing node", "failing nodes");
+            Styled(format!("the halted NodePool retries {nodes}{which} on {}", calendar.date_time(at)), Tone::Warning)
+        }
+        Fate::Replaced(at) if first.is_retry_of_halt() => {
             Styled(format!("the halted NodePool tries {} as a canary on {}", display_name(first), calendar.date_time(at)), Tone::Warning)
         }
         Fate::Leaving | Fate::Replaced(_) => return None,
@@ -186,7 +192,8 @@ pub(crate) fn summarize_expirations<'a>(estimates: impl IntoIterator<Item = &'a 
     let (alone, governed): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) =
         nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
     let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
-    let waiting = governed.iter().filter(|node| node.fate == Fate::Waits && node.deadline.is_some()).count();
+    let may_expire = |node: &&&NodeEstimate| node.fate == Fate::Waits || node.despite_halt == Some(DespiteHalt::LastChance);
+    let waiting = governed.iter().filter(may_expire).filter(|node| node.deadline.is_some()).count();
     let all = counted(governed.len(), "node", "nodes");
     let Styled(mut answer, tone) = match (expiring, waiting) {
         _ if nodes.is_empty() => return Styled::plain("There are no nodes."),

@@ -124,6 +124,7 @@ fn estimate_without_pool(claim: &NodeClaim, error: Option<&String>, now: Time) -
         backoff_until: None,
         fate: if error.is_some() { Fate::Waits } else { claim.deadline().map_or(Fate::Stays, Fate::Expires) },
         obstacle: Some(error.cloned().map_or(Obstacle::NoPolicy, Obstacle::NotEvaluated)),
+        despite_halt: None,
         is_checked: false,
     }
 }

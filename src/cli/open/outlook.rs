@@ -13,7 +13,7 @@ use noderotation_core::{
         blocker_table::{BlockerKind, Ends},
         context::{Config, LookAhead},
         decide::schedules,
-        report::estimate::{Estimate, Fate, NodeEstimate},
+        report::estimate::{DespiteHalt, Estimate, Fate, NodeEstimate},
         step::Assessment,
     },
     schedule::{one_off_window, window::Occurrence},
@@ -94,7 +94,7 @@ impl Outlook {
         let goes = |node: &&NodeEstimate| node.fate.start().is_some_and(|start| start < end);
         let (going, staying): (Vec<&NodeEstimate>, Vec<&NodeEstimate>) = nodes.iter().filter(is_due).partition(goes);
         self.replaced += going.len();
-        if let Some(canary) = going.iter().find(|node| node.is_canary_of_halt()) {
+        if let Some(canary) = going.iter().find(|node| node.despite_halt == Some(DespiteHalt::Canary)) {
             self.obstacles.push(describe_canary(look, pool, canary));
             return;
         }

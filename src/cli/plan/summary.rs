@@ -141,7 +141,7 @@ fn describe_next(pool: &PoolPlan, calendar: Calendar) -> Vec<Styled> {
     }
     let mut days = nodes
         .iter()
-        .filter(|node| !node.is_canary_of_halt())
+        .filter(|node| !node.is_retry_of_halt())
         .filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None })
         .peekable();
     if let Some(first) = days.peek().copied() {

@@ -59,6 +59,8 @@ fn main_warnings(pool: &PoolForecast, calendar: Calendar) -> Vec<Warning<'_>> {
     let mut covered = with_cause.map(|(_, reason)| reason).to_vec();
     if pool.verdict.exceptions.contains_key(&Exception::HeldNodes) {
         covered.extend([Reason::DrainBlocked, Reason::DrainStuck, Reason::DrainForced, Reason::DriftStalled, Reason::ForceExpected]);
+        // A cordon that doesn't end a hold is canceled.
+        covered.push(Reason::RotationReleased);
     }
     covered.extend(starts_nothing(pool).then_some(Reason::ShortLead));
     let is_covered = |event: &Condition| covered.iter().any(|reason| reason.about().name == event.reason);

@@ -13,7 +13,7 @@ use noderotation_core::{
         advise_freeze,
         blocker_table::BlockerKind,
         report::{
-            estimate::{Basis, Estimate, Fate, NodeEstimate, Obstacle},
+            estimate::{Basis, DespiteHalt, Estimate, Fate, NodeEstimate, Obstacle},
             problems,
             problems::{Kind, Problem},
         },
@@ -125,13 +125,14 @@ fn long_freezes(look: &Look, freezes: &[FrozenPool]) -> Vec<Note> {
     of_all.into_iter().take(1).chain(single).map(note).collect()
 }
 
-/// Returns a note for each node that a user has requested, and for the next canary of each halted NodePool.
+/// Returns a note for each node that a user has requested, and for each that a halted NodePool tries next.
 pub(super) fn requests(look: &Look, estimates: &Estimates) -> Vec<Note> {
     let mut notes = Vec::new();
     for pool in look.decision.steps.keys() {
         let nodes = estimates.get(pool).into_iter().flat_map(|forecast| &forecast.nodes);
-        for node in nodes.clone().filter(|node| node.is_canary_of_halt()) {
-            let message = format!("NodeClaim {} {}, as a canary", node.claim, describe::outlook(node, look.now));
+        for node in nodes.clone().filter(|node| node.is_retry_of_halt()) {
+            let why = if node.despite_halt == Some(DespiteHalt::Canary) { "as a canary" } else { "because Pods fail on it" };
+            let message = format!("NodeClaim {} {}, {why}", node.claim, describe::outlook(node, look.now));
             notes.push(Note::new(pool, Kind::NextCanary, message).about(&node.claim));
         }
         for node in nodes.filter(|node| matches!(node.due, Some((Due::Asked, _)))) {

@@ -23,6 +23,7 @@ use crate::{
     pass::Look,
 };
 
+mod halts;
 mod incident;
 mod limits;
 mod losses;

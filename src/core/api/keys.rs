@@ -63,7 +63,7 @@ keys! {
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
     AWAITING_JOBS = "noderotation.io/awaiting-jobs", "NodeClaim", "RFC 3339", "While this equals `started-at`, the node is cordoned until its Jobs have finished, and `readyTimeout` doesn't apply.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
-    BACKED_OFF_AT = "noderotation.io/backed-off-at", "NodeClaim", "RFC 3339", "While this equals `failed-at`, the last rotation was canceled, and doesn't count as a failure.";
+    BACKED_OFF_AT = "noderotation.io/backed-off-at", "NodeClaim", "RFC 3339", "While this equals `failed-at`, the last rotation was canceled, and doesn't count as a failure. While it equals `started-at`, the node is cordoned for a switchover. No further one is tried.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "The number of failed attempts.";
     DRIFTED_REPLACEMENT = "noderotation.io/drifted-replacement", "NodeClaim", "NodeClaim name", "The replacement whose drift canceled an attempt. That happens only once.";
     FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "After a failed rollout, and from the second failed attempt on: why the last attempt failed. Or that a timeout was excused, so that the next one fails.";

@@ -37,6 +37,8 @@ pub enum Urgency {
     RequestedForRepair,
     /// The workloads of a halt fail on it, and the halt is from an earlier window.
     Failing,
+    /// It is at its last chance, and it is the one node that may pass the halt now.
+    LastChanceInHalt,
 }
 
 /// Whether a blocker can be overridden.
@@ -197,8 +199,8 @@ blockers! {
         "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, Taint, Drain], To(&[LastMoment], Lifted), ByRepair, None,
         "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
-    // No deadline overrides this. One window would move the Pods of a whole week's expirations onto bad nodes.
-    NewNodesBad, "new-nodes-bad", Gate, [Start, Taint, Drain], To(&[Requested, Failing], Lifted),
+    // A last chance alone doesn't override this. One window would move the Pods of a whole week's expirations onto bad nodes.
+    NewNodesBad, "new-nodes-bad", Gate, [Start, Taint, Drain], To(&[Requested, Failing, LastChanceInHalt], Lifted),
         ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, Taint], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
@@ -288,6 +290,9 @@ blockers! {
         Never, ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
     Successor, "successor", Gate, [Start, Retry, Taint, Drain, Launch], Never, ByRepair, None,
         "Correct the NodePool's [successor](guides/move.md), as the message says";
+    // Otherwise a false halt of the successor would let these nodes expire. The NodePool's own canary applies to them.
+    SuccessorHalted, "successor-halted", Gate, [Start, Taint, Drain], To(&[Requested, LastMoment, LastChance], Lifted), ByRepair, None,
+        "[Repair the successor](#noderotationworkloadnotback)";
 }
 
 impl BlockerKind {

@@ -20,6 +20,7 @@ pub(super) mod pause;
 pub(super) mod pinned_pods;
 pub(super) mod pods;
 pub(super) mod pool;
+pub(super) mod primaries;
 pub(crate) mod ready_replicas;
 pub(super) mod rejected;
 pub(super) mod remedy;

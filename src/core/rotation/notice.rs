@@ -14,6 +14,9 @@ use crate::{
 /// The prefix of a message that identifies a Node by its NodeClaim's name. `status` shows the Node's name instead.
 pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
 
+/// The words by which a forecast recognizes the start of a rotation that waits for a switchover.
+pub const CORDONED_FOR_PRIMARIES: &str = "it is cordoned first, so that operators move its primaries";
+
 /// The object that an Event is attached to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Regarding {

@@ -6,6 +6,7 @@
 //! | [`verdict`] | Decides whether a moved workload is late, is broken or has recovered |
 //! | [`progress`] | Applies the verdicts to the NodePool's record and slots |
 //! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
+//! | [`failing_nodes`], [`expiring_nodes`] | Decide which nodes are replaced during a halt |
 //! | [`repair`] | Decides whether a broken workload still needs a user's action |
 //! | [`workload_status`] | Compares a workload's desired and Ready Pods |
 //! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
@@ -15,6 +16,7 @@ pub(super) mod advice;
 pub(crate) mod baseline;
 pub(crate) mod bookkeeping;
 pub(crate) mod canary;
+pub(super) mod expiring_nodes;
 pub(crate) mod failing_nodes;
 pub(crate) mod new_nodes;
 pub(crate) mod progress;

@@ -28,6 +28,8 @@ pub(crate) enum Turn {
     Held,
     /// It can't be drained, so it is only cordoned. Such attempts may be canceled again, so they go by the time of the last one.
     Cordon(Option<Time>),
+    /// Only primaries hold it, and it has later windows. By now their replicas run on new nodes, so most switch over only once.
+    Switchover,
 }
 
 impl Turn {
@@ -49,7 +51,9 @@ impl Turn {
         let has = |urgency| assumed == Some(urgency) || holds.all.iter().any(|hold| hold.overridden_by == Some(urgency));
         let is_last_chance = has(Urgency::LastChance) || overrides::has_urgency(context, claim, Urgency::LastChance) == Ok(true);
         let is_out_of_time = has(Urgency::LastMoment) || (is_last_chance && holds.all.iter().all(moves_up_at_last_chance));
-        if holds.all.iter().any(|hold| !hold.last_resort.can_drain()) {
+        if holds.may_switch_over() && assumed.is_none() {
+            Self::Switchover
+        } else if holds.all.iter().any(|hold| !hold.last_resort.can_drain()) {
             Self::Cordon(claim.metadata.stamp(keys::FAILED_AT).time())
         } else if claim.awaits_jobs() {
             Self::AfterJobs

@@ -18,7 +18,7 @@ use noderotation_core::{
     },
     candidates::is_opted_out,
     policy::drift::{is_built_in, keeps_nodes},
-    rotation::notice::Notice,
+    rotation::notice::{CORDONED_FOR_PRIMARIES, Notice},
     schedule::findings::{Code, Finding, Level},
 };
 use serde::Serialize;
@@ -219,7 +219,12 @@ impl VerdictInput<'_> {
             let example = hanging.or_else(|| self.example_hold().map(|event| event.message.clone())).unwrap_or_else(unmovable);
             let claims = list_first(self.named_held(), NAMED);
             let end = if self.rule.derivation.expire_after.is_some() { "expire" } else { "keep their node image (AMI) for good," };
-            add(Exception::HeldNodes, &format!("These nodes are held, so they may {end} or be forcibly drained: {claims}. {example}"));
+            let mut message = format!("These nodes are held, so they may {end} or be forcibly drained: {claims}. {example}");
+            if self.events(Event::Started).any(|entry| entry.detail.contains(CORDONED_FOR_PRIMARIES)) {
+                message += " The forecast assumes that no operator moves a primary when its node is cordoned. If yours does, as \
+                    CloudNativePG does, its node is replaced when it is due.";
+            }
+            add(Exception::HeldNodes, &message);
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
             let message =

@@ -14,6 +14,7 @@ use noderotation_core::{
         keys,
         time::{Time, later},
     },
+    pods::workload::Workload,
     rotation::blocker_table::BlockerKind,
     view::{Unread, Volume},
 };
@@ -21,6 +22,7 @@ use serde_json::json;
 
 use crate::{
     at_risk::{Disk, add_pinned_pod, add_pod, add_unused_volume, add_with_local_volumes, protected, small},
+    databases::{self, Reaction},
     jobs::add_runner,
     judges::snapshot::LOCAL,
     scenario::{Meddling, Scenario, begin, pool},
@@ -39,6 +41,10 @@ pub enum Trouble {
     Hold(BlockerKind),
     /// A protected Job that outlasts the window.
     LongJob,
+    /// A primary on a node that has later windows, whose operator switches over or doesn't.
+    Primary {
+        is_stuck: bool,
+    },
 }
 
 /// Returns a time of the first day. The window is open from 01:00 to 04:00.
@@ -78,11 +84,37 @@ pub fn with(troubles: [Option<Trouble>; 2]) -> Scenario {
     night
 }
 
+/// Returns the same night for a NodePool that two dead workloads have halted the day before.
+pub fn in_halt(troubles: [Option<Trouble>; 2]) -> Scenario {
+    let mut night = with(troubles);
+    let (since, broken_at) = (at(-22, 0), at(-21, 0));
+    let watches = ["dead-0", "dead-1"].map(|name| {
+        let unready = json!([{"type": "Ready", "status": "False", "lastTransitionTime": since}]);
+        let patch = json!({"metadata": {"creationTimestamp": since}, "status": {"conditions": unready}});
+        add_pod(&mut night, YOUNG, &WorkloadSpec { sticky: true, ready_after: 9_000_000..=9_000_000, ..small(name) }, &patch);
+        let workload = Workload::of(&night.given.pods.last().unwrap().object).unwrap();
+        json!({"claim": name, "since": since, "ended": since, "workloads": [[workload, 1]], "health": {"brokenAt": broken_at}})
+    });
+    let halt = json!({"at": broken_at, "why": "two workloads are dead", "cause": "workloads"});
+    let record = json!({"watches": watches, "canary": {"verdict": {"halted": halt}}});
+    night.pools[0].pool.metadata.annotations.insert(keys::MOVED.into(), record.to_string());
+    for (_, deed) in &mut night.meddling {
+        if let Meddling::Deploy(index) = deed {
+            *index += watches.len();
+        }
+    }
+    // A requested node would be the canary, and end the halt.
+    night.meddling.retain(|(_, deed)| !matches!(deed, Meddling::Ask(_)));
+    night.pools[0].nodes[YOUNG].created = at(-100, 0);
+    night
+}
+
 /// Gives a node its trouble, and leaves it no room for the Jobs of another.
 fn add(night: &mut Scenario, node: usize, trouble: Option<Trouble>) {
     match trouble {
         Some(Trouble::Hold(BlockerKind::Work)) => return add_runner(&mut night.pools[0], node, 2 * 3600, 5000),
         Some(Trouble::LongJob) => return add_runner(&mut night.pools[0], node, 5 * 3600, 5000),
+        Some(Trouble::Primary { is_stuck }) => add_primary(night, node, is_stuck),
         Some(Trouble::Hold(kind)) => add_hold(night, node, kind),
         None => {}
     }
@@ -156,6 +188,11 @@ fn add_hold(night: &mut Scenario, node: usize, kind: BlockerKind) {
         }
         _ => panic!("{kind:?} needs an arm here"),
     }
+}
+
+fn add_primary(night: &mut Scenario, node: usize, is_stuck: bool) {
+    night.pools[0].nodes[node].created += TimeDelta::hours(24);
+    databases::add(night, &format!("pg{node}"), &[node, YOUNG], if is_stuck { Reaction::Nothing } else { Reaction::SwitchOver(10) });
 }
 
 /// Adds two Pods with a hard spread by zone and a zonal volume to one node. The other zone has none.

@@ -23,7 +23,7 @@ pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {
         let read = history.read_by(pass);
         for start in &pass.starts {
             let Some(pool) = read.pool(&start.pool) else { continue };
-            let gate = || closed_gate(history, pool, pass.decided);
+            let gate = || closed_gate(history, read, pool, pass.decided);
             let closed = match start.kind {
                 StartKind::Anchor | StartKind::AfterJobs if is_requested_repair(read, pool, &start.name) => gate(),
                 StartKind::Anchor | StartKind::AfterJobs => {
@@ -49,7 +49,7 @@ fn is_requested_repair(read: &Snapshot, pool: &Pool, claim: &str) -> bool {
 }
 
 /// A gate that stops every kind of start, by its name in the runbook.
-pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static str> {
+pub fn closed_gate(history: &History, cluster: &Snapshot, pool: &Pool, at: Time) -> Option<&'static str> {
     let policy = match &pool.policies[..] {
         [] => return Some("ungoverned"),
         [policy] => policy,
@@ -66,6 +66,7 @@ pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static 
         ("window-closed", !is_window_open(history, pool, at)),
         ("blackout", schedule.blackouts.covering(at).is_some()),
         ("frozen", is_frozen(pool, at)),
+        ("successor", is_frozen(cluster.destination(pool), at)),
     ];
     gates.into_iter().find_map(|(gate, is_closed)| is_closed.then_some(gate))
 }

@@ -107,7 +107,7 @@ fn is_ill(cluster: &Snapshot, service: &Service) -> bool {
 
 impl Wait {
     fn go_on(&mut self, history: &History, cluster: &Snapshot, pool: &Pool, at: Time, step: TimeDelta) -> Ruling {
-        let Some(settings) = pool.settings().filter(|_| closed_gate(history, pool, at).is_none()) else { return Ok(()) };
+        let Some(settings) = pool.settings().filter(|_| closed_gate(history, cluster, pool, at).is_none()) else { return Ok(()) };
         let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
         let is_full = lacks_headroom(cluster.destination(pool));
         let has_room = |claim: &NodeClaim| !is_full || cluster.siblings_for(pool, claim).any(|sibling| !lacks_headroom(sibling));

@@ -53,8 +53,9 @@ fn is_interrupted(history: &History, drain: &Drain<'_>) -> bool {
     let end = history.schedule(drain.settings(), drain.now()).open_at(drain.now()).map(|window| window.end);
     let mut later = history.moments[drain.decided + 1..].iter().take_while(|moment| Some(moment.cluster.now) < end);
     later.any(|moment| {
-        let is_closed = moment.cluster.pool(drain.pool.name()).is_some_and(|pool| closed_gate(history, pool, moment.cluster.now).is_some());
-        is_closed || (moment.watcher.is_none() && moment.cluster.now > drain.now())
+        let cluster = &moment.cluster;
+        let is_closed = cluster.pool(drain.pool.name()).is_some_and(|pool| closed_gate(history, cluster, pool, cluster.now).is_some());
+        is_closed || (moment.watcher.is_none() && cluster.now > drain.now())
     })
 }
 
@@ -71,7 +72,7 @@ fn expired(history: &History) -> impl Iterator<Item = &NodeClaim> {
 fn possible_drains<'a>(history: &'a History, claim: &NodeClaim) -> Vec<Drain<'a>> {
     let drains = history.passes.iter().filter(|pass| pass.is_whole).filter_map(|pass| {
         let cluster = history.read_by(pass);
-        let pool = cluster.pool(claim.pool()?).filter(|pool| closed_gate(history, pool, cluster.now).is_none())?;
+        let pool = cluster.pool(claim.pool()?).filter(|pool| closed_gate(history, cluster, pool, cluster.now).is_none())?;
         let claim = pool.claim(&claim.metadata.name).filter(|claim| !claim.metadata.is_deleting())?;
         Some(Drain { decided: pass.read, begun: pass.read, cluster, pool, claim })
     });

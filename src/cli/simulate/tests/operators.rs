@@ -48,6 +48,17 @@ fn a_pod_that_is_not_ready_keeps_its_budget_used_up_unless_it_is_young() {
 }
 
 #[test]
+fn a_forecast_says_that_it_counts_on_no_switchover_and_names_the_last_chance() {
+    let mut instances = pods("pg", "web", [0, 1], |pod| pod["metadata"]["ownerReferences"][0]["kind"] = json!("Cluster"));
+    instances[0]["metadata"]["labels"]["role"] = json!("primary");
+    let mut of_primary = budget("minAvailable", 1);
+    of_primary[0]["spec"]["selector"]["matchLabels"] = json!({"role": "primary"});
+    let forecast = forecast(&[pool("web", &life(), [240, 10]), instances, of_primary], "5");
+    let message = Vec::from_iter(forecast.pools[0].verdict.exceptions.values().cloned()).join("\n");
+    assert!(message.contains("can be replaced anyway from") && message.contains("assumes that no operator moves a primary"), "{message}");
+}
+
+#[test]
 fn a_local_volume_holds_its_node_and_one_that_was_not_read_is_named() {
     let database = pods("db", "web", [0], |pod| pod["spec"]["volumes"] = json!([{"persistentVolumeClaim": {"claimName": "data"}}]));
     let terms = json!([{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["web-0"]}]}]);

@@ -1,6 +1,6 @@
 //! The place of a held node among the others, in a pass and on the screens.
 
-use noderotation_core::testing::fleet::{days, hours, losing, overdue};
+use noderotation_core::testing::fleet::{days, halted, hours, losing, overdue};
 
 use super::*;
 
@@ -34,6 +34,10 @@ fn a_held_node_that_cannot_wait_is_replaced_before_those_with_a_later_window() {
         ("a missing Pod too, at the last moment", at_last_moment(missing_a_pod()), "a"),
         ("the other's last chance", held().change(Kind::NodeClaim, "b", |claim| claim.age(days(12))), "b"),
         ("the other is requested", request(held(), "b"), "b"),
+        ("a primary", last_window().old_claim(|claim| claim.age(days(7))).database("pg", &["node-a", "node-z"]), "b"),
+        ("a primary at its last chance", last_window().database("pg", &["node-a", "node-z"]), "a"),
+        ("a halt", halted(last_window(), days(3)), "a"),
+        ("a halt, and a free node", halted(held().change(Kind::NodeClaim, "b", |claim| claim.age(days(12))), days(3)), "b"),
         ("a repair", losing(held().claim("bad", |claim| claim), &["one"]).alerted_earlier(), "bad"),
     ] {
         let start = look(&fleet, &config()).decision.steps.remove("web").unwrap().start;

@@ -6,8 +6,7 @@ use crate::{
         blocker::Blocker,
         blocker_table::BlockerKind,
         context::PoolContext,
-        drain,
-        recovery::{canary::is_undecided, new_nodes},
+        recovery::{canary::is_outcome_pending, new_nodes},
         state::Recovery,
     },
     stored::canary::{Cause, Scope, Verdict},
@@ -28,13 +27,6 @@ pub(crate) fn halt_gate(context: &PoolContext<'_>, recovery: &Recovery) -> Optio
 pub(super) fn unchecked_gate(context: &PoolContext<'_>, need: &Need) -> Option<Blocker> {
     let why = context.view.facts.failed.get(need)?;
     Some(Blocker::new(BlockerKind::NewNodesUnchecked, format!("the new nodes or moved workloads can't be checked: {need}: {why}")))
-}
-
-/// Whether a drain has workloads that are about to recover or to break.
-fn is_outcome_pending(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
-    let is_moving = |name: &str| context.claim(name).is_none_or(|old| old.metadata.is_deleting() && !drain::is_overlong(context, old));
-    let mut watches = recovery.moved.watches.iter().filter(|watch| context.view.has_drain_begun(&watch.claim));
-    recovery.moved.drains.keys().any(|name| is_moving(name)) || watches.any(|watch| is_undecided(context, watch))
 }
 
 /// Returns a blocker if this rotation must not drain yet, because another node is the canary or the rotation began

@@ -77,7 +77,7 @@ pub(crate) fn override_reason(
         let has_waited = match urgency {
             Urgency::Requested => is_ending || new_nodes::is_ready_for(context, new, USUAL_START.min(settings.settle_timeout)),
             Urgency::RequestedSinceFailure | Urgency::RequestedForRepair | Urgency::TwoWindows => true,
-            Urgency::Failing => false,
+            Urgency::Failing | Urgency::LastChanceInHalt => false,
             // The canary tests the AMI for all other nodes.
             Urgency::LastMoment => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),

@@ -59,7 +59,8 @@ pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolS
     }
     if context.pool.successor().is_some() {
         let obstacle = successor::obstacle(context.pool, &context.view.all_pools(), &context.view.policies);
-        gates.extend(obstacle.map(|why| Blocker::new(BlockerKind::Successor, why)));
+        gates.extend(obstacle.map(|why| Blocker::new(BlockerKind::Successor, why)).or_else(|| frozen_successor(context)));
+        gates.extend(halted_successor(context));
     }
     gates.extend(orphaned_drain(context));
     gates.extend(stuck_drains(context));
@@ -69,6 +70,25 @@ pub(crate) fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolS
     }
     gates.extend(timed_gates(context, policy, &state.recovery).into_iter().chain(stagger_gate(context)));
     gates
+}
+
+/// Returns the gate of a NodePool whose successor is frozen, as after a bad AMI. Its own freeze says enough.
+fn frozen_successor(context: &PoolContext<'_>) -> Option<Blocker> {
+    let why = format!("its successor {:?} is paused (freeze)", context.destination.name());
+    match context.destination.pool.metadata.stamp(keys::FREEZE) {
+        _ if context.freeze() != Stamp::Absent => None,
+        Stamp::At(until) if context.now < until => Some(Blocker::until(BlockerKind::Successor, &why, until)),
+        Stamp::Unreadable => Some(Blocker::new(BlockerKind::Successor, why)),
+        Stamp::At(_) | Stamp::Absent => None,
+    }
+}
+
+/// Returns the gate of a NodePool whose successor has halted.
+pub(crate) fn halted_successor(context: &PoolContext<'_>) -> Option<Blocker> {
+    let name = context.destination.is_successor.then(|| context.destination.name())?;
+    context.records.pools.get(name)?.moved.canary.verdict.halt()?;
+    let detail = format!("its successor {name:?} is halted, so only nodes that are requested or would expire move");
+    Some(Blocker::new(BlockerKind::SuccessorHalted, detail))
 }
 
 /// Returns the gates that depend on the time: a closed window, a blackout, a freeze, a cooldown and a failure pause.

@@ -4,7 +4,9 @@ use super::{
     Hold, Holds,
     jobs::{LONGEST_WAIT, Outlook},
     last_resort::LastResort,
-    pods, unrecovered_workloads,
+    pods,
+    primaries::Switchover,
+    unrecovered_workloads,
 };
 use crate::{
     api::{
@@ -34,7 +36,8 @@ pub(crate) fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, holds: &H
     let hold @ Hold { blocker, .. } = holds.decisive()?;
     // Such a drain leaves young Jobs as much time as a cordon would.
     let has_time = claim.spec.grace().is_none_or(|grace| grace >= LONGEST_WAIT);
-    if hold.is_brief || (blocker.kind == BlockerKind::Work && hold.overridden_by.is_some() && holds.jobs.is_some() && has_time) {
+    let awaits_jobs = blocker.kind == BlockerKind::Work && hold.overridden_by.is_some() && holds.jobs.is_some() && has_time;
+    if hold.is_brief || awaits_jobs || holds.awaits_switchover() {
         return Some(Blocker::new(BlockerKind::OwnDrains, &blocker.detail));
     }
     let event = match holds.only_jobs().filter(|jobs| jobs.is_in_time) {
@@ -71,11 +74,27 @@ pub(crate) fn describe_cordon(context: &PoolContext<'_>, Outlook { cordon_at, en
     format!("it will be replaced when {end}, and cordoned {when} if it keeps getting new ones")
 }
 
+/// Returns the phrase that says when a node is cordoned for its primaries, if they are its only lasting hold.
+pub(crate) fn describe_switchover(claim: &NodeClaim, holds: &Holds) -> Option<String> {
+    Some(match holds.switchover? {
+        Switchover::Now | Switchover::AfterBriefHolds => {
+            "it is cordoned once when it is due, and replaced then if an operator moves the Pod, which this estimate doesn't assume".into()
+        }
+        Switchover::InProgress => "it is cordoned, and is replaced if an operator moves the Pod".into(),
+        Switchover::Tried => {
+            let force = if claim.spec.grace().is_some() { ", and otherwise drains it by force" } else { "" };
+            let node = claim.node().unwrap_or_default();
+            format!("its one cordon for a switchover is used up, but `noderotation rotate {node}` tries again{force}")
+        }
+    })
+}
+
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do. Commands
 /// take the time from the estimate instead, which also knows the gates and the other nodes.
 fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, decisive: &Hold) -> Notice {
     let (name, hold) = (&claim.metadata.name, &decisive.blocker);
-    let (why, mut advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}.", hold.detail), advice(hold));
+    let switchover = describe_switchover(claim, holds).map(|phrase| format!("; {phrase}")).unwrap_or_default();
+    let (why, mut advice) = (format!("{NODE_OF_CLAIM} {name} can't be drained now: {}{switchover}.", hold.detail), advice(hold));
     let others = holds.against_losses().filter(|other| other.blocker.kind != hold.kind);
     advice.extend(others.map(|other| format!(" It is also held, because {}", describe_loss(other))));
     let outlook = if context.config.look_ahead == LookAhead::Nowhere { describe_last_resort(context, claim, hold) } else { ".".into() };

@@ -7,6 +7,7 @@ use super::{
     jobs::{self, Outlook},
     last_resort::LastResort,
     overrides, pods,
+    primaries::{self, Switchover},
 };
 use crate::{
     api::karpenter::NodeClaim,
@@ -25,6 +26,8 @@ pub(crate) struct Holds {
     pub all: Vec<Hold>,
     /// What a cordon can do, if young Jobs are among the holds.
     pub jobs: Option<Outlook>,
+    /// When the node is cordoned, if primaries are its only lasting hold.
+    pub switchover: Option<Switchover>,
 }
 
 pub(crate) struct Hold {
@@ -61,13 +64,16 @@ impl Holds {
         let is_of_jobs = |hold: &Hold| hold.blocker.kind == BlockerKind::Work;
         let jobs = if all.iter().any(is_of_jobs) { jobs::outlook(context, claim) } else { None };
         let is_time_to_cordon = jobs.as_ref().is_some_and(|jobs| jobs.cordon_at <= context.now);
-        if all.iter().all(|hold| hold.overridden_by.is_some() || (is_of_jobs(hold) && is_time_to_cordon))
+        let mut switchover = primaries::switchover(context, claim, &all)?;
+        let may_end = |hold: &Hold| hold.overridden_by.is_some() || (is_of_jobs(hold) && is_time_to_cordon);
+        if (switchover == Some(Switchover::Now) || all.iter().all(may_end))
             && Check::Rollouts.may_stop(act)
             && let Err(missing) = rollouts::request_dry_runs(context, claim)
         {
             all.push(Hold::of(context, claim, pods::hold_for_unreadable_fact(context, claim, missing)?)?);
+            switchover = None;
         }
-        Ok(Self { all, jobs })
+        Ok(Self { all, jobs, switchover })
     }
 
     /// Returns the holds that no override lifts.
@@ -110,6 +116,16 @@ impl Holds {
         let is_of_jobs = |hold: &Hold| hold.blocker.kind == BlockerKind::Work && hold.overridden_by.is_none();
         let mut lasting = self.remaining().filter(|hold| !hold.is_brief);
         self.jobs.as_ref().filter(|_| lasting.next().is_some_and(is_of_jobs) && lasting.next().is_none())
+    }
+
+    /// Whether the node is to be cordoned in its turn, so that operators move its primaries.
+    pub(crate) fn may_switch_over(&self) -> bool {
+        self.switchover == Some(Switchover::Now)
+    }
+
+    /// Whether a switchover may still end the holds, so that no user has to act.
+    pub(crate) fn awaits_switchover(&self) -> bool {
+        self.switchover.is_some_and(|switchover| switchover != Switchover::Tried)
     }
 
     /// Whether the node is to be cordoned now, so that its Jobs finish and it gets no new ones.

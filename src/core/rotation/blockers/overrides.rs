@@ -9,7 +9,7 @@ use crate::{
         context::PoolContext,
         deadline,
         notice::{Explains, Notice},
-        recovery::failing_nodes,
+        recovery::{expiring_nodes, failing_nodes},
         state::Stage,
     },
     stored::history::Yield,
@@ -43,6 +43,7 @@ pub(crate) fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency:
         Urgency::RequestedForRepair => is_requested_for_repair(context, claim),
         Urgency::Failing => failing_nodes::is_retried(context, claim),
         _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
+        Urgency::LastChanceInHalt => expiring_nodes::may_pass_halt(context, claim),
         Urgency::LastChance => deadline::is_last_chance(context, claim),
         Urgency::LastMoment => last_moment::has_come(context, claim)?,
         Urgency::TwoWindows => deadline::has_waited_two_windows(context, claim),
@@ -81,7 +82,7 @@ fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bo
 pub(crate) fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
         Urgency::Requested | Urgency::RequestedSinceFailure | Urgency::RequestedForRepair => "a user requested it",
-        Urgency::LastChance | Urgency::LastMoment => "it would otherwise risk expiring",
+        Urgency::LastChance | Urgency::LastChanceInHalt | Urgency::LastMoment => "it would otherwise risk expiring",
         Urgency::TwoWindows => "it never expires and has been due for two windows",
         Urgency::Failing => "a new node may fix the Pods that fail on it",
         Urgency::LastAttempt => "a retry would be too late for its expiration",

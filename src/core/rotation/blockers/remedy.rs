@@ -215,7 +215,7 @@ fn has_operator(pod: &Pod) -> bool {
 }
 
 /// Whether the Pod's PDB selects no other Pod.
-fn is_alone(context: &PoolContext<'_>, pod: &Pod) -> bool {
+pub(super) fn is_alone(context: &PoolContext<'_>, pod: &Pod) -> bool {
     pdb_of(context, pod).and_then(|budget| budget.status.as_ref()).is_some_and(|status| status.expected_pods == 1)
 }
 

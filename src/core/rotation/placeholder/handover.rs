@@ -66,11 +66,14 @@ pub(super) fn with_room(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut 
     Ok(next)
 }
 
-/// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
+/// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless that is expected.
 pub(super) fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &Hold, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.blocker.detail);
     let next = Command { wait: Wait::poll(context.horizon()), ..next };
     let timeout = "The attempt is rolled back if this lasts until readyTimeout.";
+    if holds.awaits_switchover() {
+        return next.waiting(format!("it is cordoned until operators have moved its primaries: {why}. {timeout}"));
+    }
     if hold.is_brief {
         return next.waiting(format!("its drain begins when this has passed: {why}. {timeout}"));
     }

@@ -238,7 +238,11 @@ fn await_node(context: &PoolContext<'_>, rotation: &Rotation<'_>, pod: &Pod, nex
 }
 
 /// Returns the command that creates a missing placeholder. It is larger if the last one was preempted on a node that is too small.
-fn replace_missing(context: &PoolContext<'_>, rotation: &Rotation<'_>, next: Command) -> Result<Command, Missing> {
+fn replace_missing(context: &PoolContext<'_>, rotation: &Rotation<'_>, mut next: Command) -> Result<Command, Missing> {
+    // A slow switchover must not shorten the launch's time. After the window, the drain could then begin too late.
+    if rotation.claim.awaits_switchover() && context.open_part().is_some() {
+        next.effects.push(attempt::restart(context, rotation.claim));
+    }
     if let Sizing::Done(surge) = size::surge_with_size(rotation.size, context, rotation.claim)?
         && let Some(node) = context.view.or_default_if_failed(launches::find_too_small(context, rotation.claim, &surge.pod))?
     {

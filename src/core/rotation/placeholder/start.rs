@@ -6,6 +6,7 @@ use crate::{
     api::{
         events::Reason,
         karpenter::{Node, NodeClaim},
+        keys,
         state::State,
     },
     candidates::Candidate,
@@ -15,6 +16,7 @@ use crate::{
         blocker_table::Act,
         blockers::{Holds, replacement},
         context::PoolContext,
+        notice::CORDONED_FOR_PRIMARIES,
         step::{Action, Command, Intent, Next, Planned},
         surge::{dry_run, size::Surge},
     },
@@ -28,7 +30,7 @@ use crate::{
 /// |---|---|
 /// | has no time or no room for a replacement, and `forcefulFallback` is on | Its drain |
 /// | can be drained | An attempt, with a placeholder |
-/// | is held, and was chosen because it is urgent or keeps getting Jobs | Only a cordon |
+/// | is held, and was chosen because it is urgent, keeps getting Jobs, or runs primaries | Only a cordon |
 pub(crate) fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Next, Blocker>, Missing> {
     let holds = Holds::of(context, claim, Act::Drain)?;
     if holds.veto().is_none()
@@ -82,9 +84,11 @@ fn start_attempt(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeC
 /// Returns the command that cordons a held node. That may end the hold, as when Jobs finish or a database operator moves
 /// its primary. No node is launched before then.
 fn start_cordon(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, holds: &Holds) -> Next {
-    let description = format!("{}; it is held, so it is only cordoned", candidate.describe(context.now));
-    let mut command = take_slot(context, candidate, claim, &description);
+    let why = if holds.may_switch_over() { CORDONED_FOR_PRIMARIES } else { "it is held, so it is only cordoned" };
+    let mut command = take_slot(context, candidate, claim, &format!("{}; {why}", candidate.describe(context.now)));
     command.effects.extend(attempt::cordon(context, claim, states_before_start(claim)));
+    // That uses up the node's one try, however the attempt ends.
+    command.effects.extend(holds.may_switch_over().then(|| attempt::store_time(context, claim, keys::BACKED_OFF_AT)));
     if !holds.needs_cordon() {
         return Next { command, intent: Intent::Cordon };
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{advice, baseline, canary, failing_nodes, repair, time_to_act};
+use super::{advice, baseline, canary, repair, time_to_act};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, meta::Stamp, safe_text::list_first, time::to_annotation},
     effect::PoolWrite,
@@ -95,11 +95,12 @@ fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, halt: &Halt) -> No
     let consequence = match recovery.canary.verdict {
         Verdict::Retrying(_) => "Canary nodes are tried one at a time, until one passes or fails. Other nodes wait, and may expire",
         _ if canary::has_witnesses(&recovery.moved) && context.destination.is_successor => {
-            "No node is replaced until you fix or delete a workload, change the successor's AMI or template, or request a healthy node"
+            "Until you fix or delete a workload, change the successor's AMI or template, or request a healthy node, only nodes in their \
+             last window are replaced. They may expire if a workload breaks in it"
         }
         _ if canary::has_witnesses(&recovery.moved) => {
-            "Only the nodes on which they fail are tried again, once. Others may expire until you fix or delete a workload, change the AMI, \
-             or request a healthy node"
+            "Until you fix or delete a workload, change the AMI, or request a healthy node, only the failing nodes and those in their \
+             last window are replaced. Those may expire if a workload breaks in it"
         }
         _ if halt.is_unwatched => "A broken workload is too large to watch, so the halt lasts until a new canary succeeds",
         _ if halt.is_moved_back => "Their Pods now run on old nodes. No node is replaced for the rest of this window, so nodes may expire",
@@ -137,8 +138,7 @@ pub(crate) fn record_before(
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
     let mut unwatched = baseline::record_counts(context, &mut counted, claim, is_canary)?;
     unwatched.extend(counted.make_room());
-    // The other Pods of a failing node are known to run on bad nodes, so they prove nothing.
-    if is_canary && intent.starts_drain() && !failing_nodes::is_retried(context, claim) {
+    if is_canary && intent.starts_drain() && can_be_canary(context, recovery, claim) {
         canary::start(context, &mut counted, claim)?;
     }
     if counted.canary.run.is_some() {
@@ -147,6 +147,13 @@ pub(crate) fn record_before(
     prepend_write(context, moved, counted, command);
     command.events.extend(unwatched_event(context, &unwatched));
     Ok(())
+}
+
+/// Whether the success of this node may open the slots, and end a halt. The other Pods of a failing node are known to run on bad
+/// nodes, so they prove nothing. And a node that only passes a halt because it would expire must not free those that have time.
+fn can_be_canary(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> bool {
+    let is_halted = matches!(recovery.canary.verdict, Verdict::Halted(_));
+    !recovery.canary.failing.contains_key(&claim.metadata.name) && (!is_halted || context.rules().is_asked_for(claim))
 }
 
 /// Replaces the record of moved workloads with `changed` if they differ, and makes that write the first effect of

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chrono::SubsecRound;
 
 use super::{
-    baseline, canary, failing_nodes,
+    baseline, canary, expiring_nodes, failing_nodes,
     verdict::{self, Verdict},
     workload_status::REMEMBERED,
 };
@@ -53,6 +53,7 @@ pub(crate) fn observe(context: &PoolContext<'_>, has_just_succeeded: bool) -> Re
     recovery.next_look = recovery.moved.watches.iter().map(|watch| next_look(context, watch)).fold(recovery.next_look, soonest);
     canary::advance(context, &mut recovery)?;
     recovery.canary.failing = failing_nodes::find(context, &recovery);
+    context.passage.get_or_init(|| expiring_nodes::passage(context, &recovery));
     recovery.moved.canary = recovery.canary.clone();
     Ok(recovery)
 }
@@ -75,6 +76,7 @@ pub(crate) fn observe_partly(context: &PoolContext<'_>) -> Recovery {
         update_drain(context, entry, drained, verdicts, &mut recovery);
     }
     recovery.unwatched.extend(recovery.moved.make_room());
+    context.passage.get_or_init(|| expiring_nodes::passage(context, &recovery));
     recovery.moved.canary = recovery.canary.clone();
     recovery
 }

@@ -18,11 +18,14 @@ use crate::{
         time::{Time, later},
     },
     candidates::{Candidate, Rules, is_opted_out},
-    policy::drift::{self, keeps_node},
+    policy::{
+        Settings,
+        drift::{self, keeps_node},
+    },
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
-        blockers::{overrides, replacement, rollout_stop},
+        blockers::{gates, overrides, replacement, rollout_stop},
         context::{Config, PoolContext, Schedules},
         deadline::last_chance,
         records::Records,
@@ -42,6 +45,8 @@ mod retry;
 
 use holds::check_hold;
 use queue::{Queued, assign_starts};
+
+pub use retry::DespiteHalt;
 
 pub use crate::rotation::blockers::last_resort::LastResort;
 
@@ -114,6 +119,8 @@ pub struct NodeEstimate {
     pub backoff_until: Option<Time>,
     pub fate: Fate,
     pub obstacle: Option<Obstacle>,
+    /// Why it gets its start although its NodePool is halted.
+    pub despite_halt: Option<DespiteHalt>,
     /// Whether its Pods and its Node were read. Otherwise it may be held or protected.
     pub is_checked: bool,
 }
@@ -195,9 +202,9 @@ impl NodeEstimate {
         }
     }
 
-    /// Whether it is the node that a halted NodePool tries next.
-    pub fn is_canary_of_halt(&self) -> bool {
-        matches!((self.fate, &self.obstacle), (Fate::Replaced(_), Some(Obstacle::Gate(gate))) if gate.kind == BlockerKind::NewNodesBad)
+    /// Whether a halted NodePool tries its AMI with this node.
+    pub fn is_retry_of_halt(&self) -> bool {
+        self.despite_halt.is_some() && matches!(self.fate, Fate::Replaced(_))
     }
 
     /// Whether it starts as soon as moved workloads are Ready, so that its time is only an upper bound.
@@ -276,19 +283,20 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
         let candidate = upcoming.remove(&claim.metadata.name);
         let gate = gate.as_ref().filter(|gate| gate.closes_pool() || !rules.is_asked_for(claim));
         let node = estimate_without_rotation(context, assessment, claim, candidate.as_ref(), holds, gate);
-        queue.extend(candidate.filter(|_| falls_back || gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
+        let may_start = falls_back || node.despite_halt.is_some() || gate.is_none_or(is_overridden_before_expiration);
+        queue.extend(candidate.filter(|_| may_start).and_then(|candidate| {
             let from = earliest_start(context, claim, &node)?.max(slot_is_free?);
+            let from = if node.despite_halt.is_some() { from.max(assessment.retry_from?) } else { from };
             let from = if candidate.due == Due::Asked { from } else { halt_end.into_iter().fold(from, Time::max) };
             let from = stop_of(claim).and_then(|stop| stop.until).into_iter().fold(from, Time::max);
             Some(Queued::new(context, assessment, (index, &node), claim, candidate, from))
         }));
         nodes.push(node);
     }
-    let derivation = Derivation::of_pool(&settings, context.schedule, context.pool, context.size, context.config.cadence);
-    let limit = assessment.derivation.filter(|current| current.is_pace_limited).and_then(|current| usize::try_from(current.at_once).ok());
-    let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
+    let (settings, derivation) = pace(context, assessment, settings.clone(), nodes.iter().any(|node| node.despite_halt.is_some()));
     let from = first_start(context, assessment, derivation.t_rot_est + settings.cooldown_after);
-    let starts = assign_starts(context, &settings, &derivation, from, &queue);
+    let mut starts = assign_starts(context, &settings, &derivation, from, &queue);
+    retry::keep_first_canary(&nodes, &mut starts);
     for queued in &queue {
         let node = &mut nodes[queued.index];
         match starts.get(&queued.index) {
@@ -299,11 +307,22 @@ pub(super) fn of_pool(context: &PoolContext<'_>, assessment: &Assessment, holds:
         }
     }
     name_gates_of_flights(assessment, &mut nodes);
-    retry::name_canary(context, assessment, from, &mut nodes);
+    retry::name_reasons(&mut nodes);
     name_stop(context, stop_of, &mut nodes);
     name_settling(context, assessment, halt_end, &mut nodes);
     nodes.sort_by_key(NodeEstimate::order);
     Estimate { moving: successor::describe_progress(context), nodes, rotation: derivation.t_rot_est }
+}
+
+/// Returns the settings and the derivation at whose pace nodes start. In a halt, each waits for the outcome of the last.
+fn pace(context: &PoolContext<'_>, assessment: &Assessment, mut settings: Settings, is_halted: bool) -> (Settings, Derivation) {
+    let derivation = Derivation::of_pool(&settings, context.schedule, context.pool, context.size, context.config.cadence);
+    let mut limit = assessment.derivation.filter(|current| current.is_pace_limited).and_then(|current| current.at_once.try_into().ok());
+    if is_halted {
+        (limit, settings.cooldown_after) = (Some(1), settings.cooldown_after.max(settings.settle_timeout));
+    }
+    let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
+    (settings, derivation)
 }
 
 /// Sets the obstacle of each due node that waits for the end of a stop after failed rollouts.
@@ -342,12 +361,14 @@ fn name_gates_of_flights(assessment: &Assessment, nodes: &mut [NodeEstimate]) {
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
 fn open_ended_gate(context: &PoolContext<'_>, assessment: &Assessment, halt_end: Option<Time>) -> Option<Blocker> {
     // Passes list a halt as a gate only when it stops a start.
+    let of_successor = gates::halted_successor(context);
     let halt =
         assessment.are_nodes_bad.then(|| Blocker::new(BlockerKind::NewNodesBad, "the NodePool is halted, because its new nodes are bad"));
     let closed = assessment
         .gates
         .iter()
         .chain(&halt)
+        .chain(&of_successor)
         .filter(|gate| gate.is_open_ended())
         .filter(|gate| gate.kind != BlockerKind::NewNodesBad || halt_end.is_none())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
@@ -418,6 +439,7 @@ fn estimate_without_rotation(
         backoff_until: context.rules().backoff_until(claim),
         fate,
         obstacle,
+        despite_halt: gate.filter(|gate| gate.kind == BlockerKind::NewNodesBad).map(|_| DespiteHalt::of(context, claim)),
         is_checked: holds.contains_key(name) && of_pool.is_some(),
     }
 }
@@ -427,10 +449,14 @@ fn estimate_without_rotation(
 fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstimate) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
     let from = due_at.max(node.backoff_until.unwrap_or(due_at));
+    // Deadlines override nothing in a one-off window.
+    let last_window = || Some(context.schedule.open_from(last_chance(context, claim)?).next()?.start);
+    let from = if node.despite_halt == Some(DespiteHalt::LastChance) { from.max(last_window()?) } else { from };
     let held = match &node.obstacle {
         None => return Some(from),
+        Some(Obstacle::Held(_)) if node.despite_halt == Some(DespiteHalt::Canary) => return None,
         Some(Obstacle::Held(held)) => held,
-        Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::StuckDrains => return Some(from),
+        Some(Obstacle::Gate(gate)) if matches!(gate.kind, BlockerKind::StuckDrains | BlockerKind::NewNodesBad) => return Some(from),
         Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::Headroom || is_overridden_before_expiration(gate) => {
             return Some(from.max(last_chance(context, claim)?));
         }

@@ -9,7 +9,7 @@ use chrono::TimeDelta;
 
 use super::{
     estimate::{Basis, Estimate, Fate, NodeEstimate, Obstacle},
-    next_start,
+    next_start::{self, NAMED},
     problems::Kind,
     successor,
 };
@@ -23,15 +23,13 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        recovery::{advice, advice::advise_freeze, canary, failing_nodes, progress, repair},
+        recovery::{advice, advice::advise_freeze, canary, expiring_nodes, progress, repair},
         state::{Absence, Recovery, Stage},
         step::Assessment,
     },
     stored::canary::{Cause, Halt},
 };
 
-/// The maximum number of workloads, and of nodes, in a summary.
-const NAMED: usize = 3;
 /// How far the alert on broken workloads looks back, in `kustomize/overlays/monitoring/rules.yaml`.
 const ALERT_LAG: TimeDelta = TimeDelta::minutes(5);
 
@@ -125,7 +123,7 @@ fn find(
         None if worst.is_overdue() || halt.is_some() || context.freeze() != Stamp::Absent => repair(),
         None => advise_freeze("further rotations", context.name()) + ".",
     };
-    let ways_out = if halt.is_some() && worst.recovers_at.is_none() && failing_nodes::are_only_retries(context) {
+    let ways_out = if halt.is_some() && worst.recovers_at.is_none() && expiring_nodes::is_halt_lasting(context) {
         describe_ways_out(forecast, &nodes, &serving)
     } else {
         String::new()
@@ -147,7 +145,7 @@ fn find(
 
 /// Returns a sentence with a leading space on how to end a halt if the AMI is good, because time doesn't.
 fn describe_ways_out(forecast: &Estimate, failed: &BTreeSet<String>, serving: &BTreeSet<String>) -> String {
-    let is_only_halted = |node: &&NodeEstimate| matches!(node.obstacle, Some(Obstacle::Gate(_))) && !node.is_canary_of_halt();
+    let is_only_halted = |node: &&NodeEstimate| matches!(node.obstacle, Some(Obstacle::Gate(_))) && !node.is_retry_of_halt();
     let mut names = forecast.nodes.iter().filter(is_only_halted).filter_map(|node| node.node.as_ref());
     let healthy = names.find(|name| !failed.contains(*name) && !serving.contains(*name));
     let test = healthy.map(|node| format!(", or risk a healthy node: `noderotation rotate {node}`")).unwrap_or_default();

@@ -114,10 +114,10 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     if context.settings().replace_drifted { start } else { start.min(days_ago) }
 }
 
-/// Whether the node is being rotated, or only waits for its Jobs. That is expected to outlast its first window.
+/// Whether the node is being rotated, or only waits for its Jobs or its switchover. That is expected to outlast its first window.
 fn is_on_its_way(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let awaits_jobs = |holds: Holds| holds.only_jobs().is_some_and(|jobs| jobs.is_in_time);
-    context.is_anchored(&claim.metadata.name) || Holds::of(context, claim, Act::Start).is_ok_and(awaits_jobs)
+    let awaits_cordon = |holds: Holds| holds.only_jobs().is_some_and(|jobs| jobs.is_in_time) || holds.awaits_switchover();
+    context.is_anchored(&claim.metadata.name) || Holds::of(context, claim, Act::Start).is_ok_and(awaits_cordon)
 }
 
 /// Why a drifted node is not replaced.

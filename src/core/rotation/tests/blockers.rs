@@ -13,7 +13,7 @@ use crate::{
 
 const ACTS: [Act; 6] = [Act::Start, Act::Retry, Act::Taint, Act::Drain, Act::Launch, Act::KeepRotation];
 
-const URGENCIES: [Urgency; 8] = [
+const URGENCIES: [Urgency; 9] = [
     Urgency::Requested,
     Urgency::LastChance,
     Urgency::LastMoment,
@@ -22,6 +22,7 @@ const URGENCIES: [Urgency; 8] = [
     Urgency::RequestedSinceFailure,
     Urgency::RequestedForRepair,
     Urgency::Failing,
+    Urgency::LastChanceInHalt,
 ];
 
 /// The step of the pool `web`.
@@ -79,6 +80,12 @@ fn urgent(fleet: Fleet, kind: BlockerKind, urgency: Urgency) -> Fleet {
             let is_halted = kind == BlockerKind::NewNodesBad;
             if is_halted { fleet.canary(json!({"verdict": {"halted": halt}, "failing": {"a": ago(days(1))}})) } else { fleet }
         }
+        Urgency::LastChanceInHalt if kind == BlockerKind::NewNodesBad => {
+            let halt = json!({"at": ago(mins(15)), "why": "x", "cause": "workloads"});
+            let since_then = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:50", "end": "06:00"}]);
+            urgent(fleet.canary(json!({"verdict": {"halted": halt}})).setting("maintenanceWindows", since_then), kind, Urgency::LastChance)
+        }
+        Urgency::LastChanceInHalt => fleet,
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::LastMoment => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
         Urgency::TwoWindows => without_deadline(fleet, days(8)),
@@ -135,7 +142,7 @@ fn without_a_blocker_everything_happens() {
 fn the_gates_that_only_a_repair_opens_need_repair() {
     let needs_repair = |kind: &&BlockerKind| step(Some(**kind), due()).assessment.gates.iter().any(Blocker::needs_repair);
     let names: Vec<String> = BlockerKind::ALL.iter().filter(needs_repair).map(ToString::to_string).collect();
-    assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded successor");
+    assert_snapshot!(names.join(" "), @"conflict invalid-policy finding pool-not-ready query-failed headroom refused refused pod-stranded successor successor-halted");
     assert!(only_step(&due().note(keys::FREEZE, "soon")).assessment.gates[0].needs_repair());
 }
 

@@ -195,7 +195,11 @@ fn a_failing_pod_on_an_old_node_does_not_exempt_that_node_from_the_halt_but_make
     let halted = halted(due().claim("older", |claim| claim.age(days(7))));
     let fleet = after_pass(halted.running("one", "node-a", |pod| pod.age(mins(29)).condition("Ready", "False")), mins(1));
     let new_ami = fleet.clone().host("x", |claim| claim.age(days(1)).drifted_since(mins(1))).alerted_earlier();
-    assert_eq!([fleet.clone(), fleet.when(now() + days(3)), new_ami].map(|fleet| starts(&fleet)), ["", "", "placeholder a"]);
+    // The next window is the last of `older`.
+    assert_eq!(
+        [fleet.clone(), fleet.when(now() + days(3)), new_ami].map(|fleet| starts(&fleet)),
+        ["", "placeholder older", "placeholder a"]
+    );
 }
 
 #[test]
@@ -318,7 +322,7 @@ fn the_events_say_what_follows_a_broken_workload_and_a_halt() {
         (losing(due(), &["one"]).alerted_earlier(), "Rotations continue, unless nodes are held. To stop that: `noderotation freeze web`."),
         (frozen(losing(due().host("bad", |claim| claim), &["one"])), "pin a good one, then run `noderotation rotate node-bad`"),
         (halted(due().host("bad", |claim| claim)), "pin a good one, then run `noderotation rotate node-bad`"),
-        (halted(due()), "until you fix or delete a workload, change the AMI, or request a healthy node"),
+        (halted(due()), "Until you fix or delete a workload, change the AMI, or request a healthy node, only the failing"),
         (losing(due(), &["one", "two"]).canary(json!({"verdict": retrying()})), "Canary nodes are tried one at a time"),
         (new_ami.clone(), "so one node tests it as a canary. "),
         (frozen(new_ami), "so one node tests it as a canary after the freeze. "),

@@ -112,9 +112,9 @@ fn no_deadline_overrides_a_failed_rollout_but_one_overrides_a_deploy() {
 }
 
 #[test]
-fn no_deadline_overrides_a_halt() {
+fn no_deadline_overrides_a_halt_in_its_own_window() {
     let halted = losing(at_age(&due(), LAST_MOMENT), &["one", "two"]);
-    assert_step_contains(&halted, &["no rotation can start (new-nodes-bad)", "Others may expire"]);
+    assert_step_contains(&halted, &["no rotation can start (new-nodes-bad)", "Those may expire"]);
     assert_eq!(starts(&requested(halted)), STARTS_A);
 }
 

@@ -36,6 +36,15 @@ fn arrived() -> Fleet {
 }
 
 #[test]
+fn a_frozen_successor_stops_the_move_even_for_a_request() {
+    let frozen = |fleet: Fleet, left: TimeDelta| moving(fleet).change(Kind::NodePool, "new", |pool| pool.note(keys::FREEZE, ago(-left)));
+    let requested = due().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    assert_step_contains(&frozen(requested, hours(1)), &["web: gate", r#"its successor "new" is paused (freeze), until "#]);
+    assert_step_contains(&frozen(surged(mins(5)), hours(1)), &["the drain of a is blocked (successor)"]);
+    assert_step_contains(&frozen(due(), -hours(1)), &[STARTS]);
+}
+
+#[test]
 fn the_placeholder_asks_the_successor_and_tolerates_its_taints() {
     let fleet = moving(due()).patch(Kind::Pod, "app-a", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
     let taints = json!({"spec": {"template": {"spec": {"taints": [{"key": "team", "effect": "NoSchedule"}]}}}});

@@ -27,6 +27,15 @@ impl Fleet {
         self.pod(&name, node, |pod| pod.label("app", "db")).patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
     }
 
+    /// Adds a database of this name: a primary on the first node, alone under a strict PDB, and a replica on each other one.
+    pub fn database(mut self, name: &str, nodes: &[&str]) -> Self {
+        let status = json!({"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1});
+        let spec = json!({"selector": {"matchLabels": {"app": name, "role": "primary"}}});
+        self.budgets.push(json!({"metadata": {"name": format!("{name}-primary"), "namespace": "shop"}, "spec": spec, "status": status}));
+        let with_primary = self.running(name, nodes[0], |pod| pod.label("role", "primary"));
+        nodes[1..].iter().fold(with_primary, |fleet, node| fleet.running(name, node, |pod| pod))
+    }
+
     /// Binds a claim to a volume with this node affinity.
     pub fn with_volume(mut self, claim: &str, terms: &[Value]) -> Self {
         self.volumes
@@ -190,6 +199,15 @@ pub fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
     let broken = |name: &&str| merged(drain_of(name, mins(30)), &json!({"claim": name, "health": {"brokenAt": ago(mins(15))}}));
     let crash = |fleet: Fleet, name: &&str| fleet.running(name, "node-bad", |pod| pod.age(mins(29)).condition("Ready", "False"));
     workloads.iter().fold(fleet.moved("web", "watches", workloads.iter().map(broken).collect()), crash)
+}
+
+/// Two workloads have been broken for so long, on a node that is not retried, and have halted `web` then.
+pub fn halted(fleet: Fleet, since: TimeDelta) -> Fleet {
+    let broken = |name| merged(drain_of(name, since + mins(15)), &json!({"claim": name, "health": {"brokenAt": ago(since)}}));
+    let crash = |fleet: Fleet, name| fleet.running(name, "node-bad", |pod| pod.age(since + mins(14)).condition("Ready", "False"));
+    let halt = json!({"at": ago(since), "why": "two workloads are broken", "cause": "workloads"});
+    let fleet = fleet.moved("web", "watches", json!(["one", "two"].map(broken))).canary(json!({"verdict": {"halted": halt}}));
+    ["one", "two"].into_iter().fold(fleet, crash)
 }
 
 pub fn with_min_ready(fleet: Fleet) -> Fleet {

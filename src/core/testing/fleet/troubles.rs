@@ -38,6 +38,10 @@ pub fn add(fleet: Fleet, kind: BlockerKind) -> Fleet {
         BlockerKind::Deleting => fleet.change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))),
         BlockerKind::PoolNotReady => pool(fleet, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})),
         BlockerKind::Successor => fleet.note(keys::SUCCESSOR, "missing"),
+        BlockerKind::SuccessorHalted => {
+            let halt = json!({"verdict": {"halted": {"at": ago(mins(5)), "why": "its Pods fail", "cause": "workloads"}}});
+            fleet.pool("new", |pool| pool).moved("new", "canary", halt).note(keys::SUCCESSOR, "new")
+        }
         BlockerKind::StaticPool => pool(fleet, json!({"spec": {"replicas": 3}})),
         BlockerKind::StillDraining => fleet.host("x", |claim| claim.state("draining").deleting(mins(1))),
         BlockerKind::StuckDrains => fleet.budget("9").host("x", |claim| claim.state("draining").deleting(hours(2))),

@@ -54,6 +54,7 @@ fn describe(context: &PoolContext<'_>, claim: &NodeClaim, holds: &Holds, hold: &
         jobs => jobs.map(|jobs| held_event::describe_cordon(context, jobs)),
     };
     let advice = match last_resort {
+        _ if kind == BlockerKind::Protection && holds.switchover.is_some() => held_event::describe_switchover(claim, holds),
         LastResort::SparesJobs(..) if !context.rules().is_asked_for(claim) => {
             Some(format!("`noderotation open {} --for 2h` gives it another window", context.name()))
         }

@@ -46,9 +46,9 @@ impl Queued {
     ) -> Self {
         let is_broken = assessment.broken_nodes.contains(&candidate.node);
         let [now, at_last_chance, at_last_moment] = match &node.obstacle {
-            None => [is_broken, true, true].map(|is_urgent| Turn::of_free(context, &candidate, claim, is_urgent)),
             Some(Obstacle::Held(held)) => held.turns,
-            Some(_) => [Turn::Held; 3],
+            Some(_) if node.despite_halt.is_none() => [Turn::Held; 3],
+            Some(_) | None => [is_broken, true, true].map(|is_urgent| Turn::of_free(context, &candidate, claim, is_urgent)),
         };
         let last_chance = last_chance(context, claim);
         let latest_start = context.rules().start_before_expiry(claim).filter(|_| at_last_moment != at_last_chance);

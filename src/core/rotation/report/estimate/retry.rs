@@ -1,31 +1,63 @@
-//! Estimates which node a halted NodePool tries as its canary, and when. What follows depends on the AMI.
+//! Estimates which nodes a halted NodePool replaces. The queue gives them their order and their starts.
+
+use std::collections::BTreeMap;
 
 use super::{Fate, NodeEstimate, Obstacle};
 use crate::{
-    api::time::Time,
-    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::failing_nodes, step::Assessment},
+    api::{karpenter::NodeClaim, time::Time},
+    rotation::{blocker::Blocker, blocker_table::BlockerKind, context::PoolContext, recovery::expiring_nodes},
 };
 
-/// Gives the canary its start, which is not before `from`. No other node that waits only for the halt gets one.
-pub(super) fn name_canary(context: &PoolContext<'_>, assessment: &Assessment, from: Time, nodes: &mut [NodeEstimate]) {
-    let Some(retry_from) = assessment.retry_from else { return };
-    // A requested node is replaced first, and is then the canary.
-    if nodes.iter().any(|node| matches!(node.fate, Fate::Replaced(_))) {
-        return;
+/// Why a node is replaced although its NodePool is halted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DespiteHalt {
+    /// It tests the AMI. What follows depends on that.
+    Canary,
+    /// Broken workloads fail on it.
+    Failing,
+    /// It would expire. It does so after all if another workload breaks in its last window.
+    LastChance,
+}
+
+impl DespiteHalt {
+    /// Returns why this node would be replaced, if only the halt keeps it.
+    pub(super) fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Self {
+        if context.stored.moved.canary.failing.contains_key(&claim.metadata.name) {
+            Self::Failing
+        } else if expiring_nodes::is_halt_lasting(context) {
+            Self::LastChance
+        } else {
+            Self::Canary
+        }
     }
-    let is_only_halted =
-        |node: &&mut NodeEstimate| matches!(&node.obstacle, Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::NewNodesBad);
-    let are_only_retries = failing_nodes::are_only_retries(context);
-    let may_be_tried = |node: &&mut NodeEstimate| !are_only_retries || context.stored.moved.canary.failing.contains_key(&node.claim);
-    let starts = nodes.iter_mut().filter(is_only_halted).filter(may_be_tried).filter_map(|node| {
-        let earliest = node.backoff_until.into_iter().chain([from, retry_from]).fold(node.due?.1, Time::max);
-        let start = context.open_from(earliest).next()?.start;
-        node.deadline.is_none_or(|deadline| start < deadline).then_some((start, node))
-    });
-    let can_wait = |node: &NodeEstimate| !node.node.iter().any(|name| assessment.broken_nodes.contains(name));
-    let rank = |node: &NodeEstimate| assessment.candidates.iter().position(|candidate| candidate.claim == node.claim).unwrap_or(usize::MAX);
-    if let Some((start, canary)) = starts.min_by_key(|(start, node)| (*start, can_wait(node), rank(node), node.deadline)) {
-        canary.fate = Fate::Replaced(start);
-        canary.obstacle = Some(Obstacle::Gate(Blocker::new(BlockerKind::NewNodesBad, "the halted NodePool tries it as a canary")));
+
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Canary => "the halted NodePool tries it as a canary",
+            Self::Failing => "the halted NodePool retries it, because Pods fail on it",
+            Self::LastChance => "the NodePool is halted, so it waits for its last window, and expires if a workload breaks there first",
+        }
+    }
+}
+
+/// Removes the starts of all canaries but the first. A requested node takes its place.
+pub(super) fn keep_first_canary(nodes: &[NodeEstimate], starts: &mut BTreeMap<usize, Time>) {
+    let may_be_canary = |(index, _): &(&usize, &Time)| match nodes[**index] {
+        NodeEstimate { despite_halt: Some(why), .. } => why == DespiteHalt::Canary,
+        NodeEstimate { ref obstacle, .. } => obstacle.is_none(),
+    };
+    let first = starts.iter().filter(may_be_canary).min_by_key(|(_, at)| **at).map(|(index, _)| *index);
+    starts.retain(|index, _| nodes[*index].despite_halt != Some(DespiteHalt::Canary) || Some(*index) == first);
+}
+
+/// Says of each node that has got a start why it passes the halt, unless a hold says more.
+pub(super) fn name_reasons(nodes: &mut [NodeEstimate]) {
+    for node in nodes {
+        node.despite_halt = node.despite_halt.filter(|_| node.fate.start().is_some());
+        let (Some(why), Some(at), Some(Obstacle::Gate(_))) = (node.despite_halt, node.fate.start(), &node.obstacle) else { continue };
+        node.obstacle = Some(Obstacle::Gate(Blocker::new(BlockerKind::NewNodesBad, why.describe())));
+        if why != DespiteHalt::LastChance {
+            node.fate = Fate::Replaced(at);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Searches the candidates in order for a rotation to start.
 
 use crate::{
-    api::{karpenter::NodeClaim, keys},
+    api::{events::Reason, karpenter::NodeClaim, keys},
     candidates::Candidate,
     rotation::{
         blocker::Blocker,
@@ -170,7 +170,7 @@ fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
 struct Queued<'a> {
     turn: Turn,
     selected: Selected<'a>,
-    /// Its holds, if an earlier turn has found that they are overridden.
+    /// Its holds, if an earlier turn has found that it may start despite them.
     holds: Option<Holds>,
 }
 
@@ -256,8 +256,11 @@ impl<'a> Search<'a> {
         is_needed && !self.slots.has_headroom_for_two(claim)
     }
 
-    /// Tries to start the rotation of a node that is urgent enough to override its holds.
+    /// Tries to start the rotation of a node that is urgent enough to override its holds, or whose cordon may end them.
     fn try_held(&mut self, selected: Selected<'a>, holds: &Holds) -> Result<(), Missing> {
+        if holds.may_switch_over() {
+            return self.try_placeholder(selected);
+        }
         let Some(Hold { overridden_by, .. }) = holds.overridden() else { return Ok(()) };
         // No more held nodes start than the remaining time requires.
         if *overridden_by == Some(Urgency::LastMoment) && last_moment::excess_nodes(self.context)?.nodes == 0 {
@@ -347,6 +350,8 @@ impl<'a> Search<'a> {
         Ok(placeholder::check_by_dry_run(self.context, claim, next)?.map(|Next { mut command, intent }| {
             if intent != Intent::AwaitJobs {
                 command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
+                // After a cordon, the drain only begins once the hold has ended.
+                command.events.retain(|event| intent != Intent::Cordon || !event.is(Reason::ForceExpected));
             }
             (Start { candidate: candidate.clone(), shares, command }, intent)
         }))

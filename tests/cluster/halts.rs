@@ -77,8 +77,7 @@ async fn assert_halted_after_two(passes: &Passes, since: Time) {
     let reasons = Vec::from_iter(status["notBack"].as_array().unwrap().iter().map(|problem| problem["reason"].as_str().unwrap()));
     assert_eq!(reasons, ["NewNodesBad", "WorkloadNotBack", "WorkloadNotBack"], "{status:#}");
     assert_status_begins_with(passes, &["web is halted: Pods fail on", "If the AMI is bad, pin a good one"]);
-    let plan = passes.told_as_json("plan").await;
-    assert_eq!(plan["pools"][0]["forecast"][0]["claims"].as_array().unwrap().len(), 1, "only the next canary: {plan:#}");
+    assert_says(program(&passes.plane.kubeconfig(), "nodes"), &["the NodePool is halted, so it waits for its last window"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

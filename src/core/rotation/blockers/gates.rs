@@ -20,6 +20,7 @@ use crate::{
         state::{PoolState, Recovery},
     },
     schedule::findings::{Code, Level},
+    stored::canary::Verdict,
 };
 
 /// Returns all gates (blockers of the whole NodePool) that currently follow from the NodePool, its policy and the time.
@@ -83,10 +84,11 @@ fn frozen_successor(context: &PoolContext<'_>) -> Option<Blocker> {
     }
 }
 
-/// Returns the gate of a NodePool whose successor has halted.
+/// Returns the gate of a NodePool whose successor has halted. A retry lifts it, because the successor may have no due node for
+/// its canary, as when a move is reversed.
 pub(crate) fn halted_successor(context: &PoolContext<'_>) -> Option<Blocker> {
     let name = context.destination.is_successor.then(|| context.destination.name())?;
-    context.records.pools.get(name)?.moved.canary.verdict.halt()?;
+    let Verdict::Halted(_) = context.records.pools.get(name)?.moved.canary.verdict else { return None };
     let detail = format!("its successor {name:?} is halted, so only nodes that are requested or would expire move");
     Some(Blocker::new(BlockerKind::SuccessorHalted, detail))
 }

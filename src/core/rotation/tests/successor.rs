@@ -45,6 +45,14 @@ fn a_frozen_successor_stops_the_move_even_for_a_request() {
 }
 
 #[test]
+fn a_halted_successor_stops_the_move_until_it_may_retry() {
+    let halt = json!({"at": ago(mins(5)), "why": "its Pods fail", "cause": "workloads"});
+    let with = |state: &str| moving(due()).moved("new", "canary", json!({"verdict": {state: halt}}));
+    assert_step_contains(&with("halted"), &["no rotation can start (successor-halted)"]);
+    assert_step_contains(&with("retrying"), &[STARTS]);
+}
+
+#[test]
 fn the_placeholder_asks_the_successor_and_tolerates_its_taints() {
     let fleet = moving(due()).patch(Kind::Pod, "app-a", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
     let taints = json!({"spec": {"template": {"spec": {"taints": [{"key": "team", "effect": "NoSchedule"}]}}}});

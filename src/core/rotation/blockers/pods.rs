@@ -55,9 +55,9 @@ fn why_refused(
     (claim, node): (&NodeClaim, &Node),
     pod: &Pod,
 ) -> Result<Option<String>, Missing> {
-    let is_retired = || pool.spec.template.spec.taints.iter().any(|taint| !claim.spec.taints.contains(taint));
+    let has_new_taint = || pool.spec.template.spec.taints.iter().any(|taint| !claim.spec.taints.contains(taint));
+    let is_retired = || context.pool.successor().is_none() && has_new_taint();
     match template::refusal(pod, pool, Some(claim)) {
-        Some(why) if context.pool.successor().is_some() => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints"))),
         Some(why) if is_retired() => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints. {}", successor::offer()))),
         Some(why) => Ok(Some(format!("it {why}. Change the Pod's scheduling constraints, or move it to another NodePool"))),
         // `hold` reports Pods that exceed a limit, and volumes that can't be read.

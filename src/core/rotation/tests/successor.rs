@@ -53,6 +53,14 @@ fn a_halted_successor_stops_the_move_until_it_may_retry() {
 }
 
 #[test]
+fn a_pod_that_the_successor_refuses_is_offered_another_nodepool() {
+    let other =
+        json!({"spec": {"template": {"spec": {"requirements": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]}]}}}});
+    let arm = moving(due()).patch(Kind::Pod, "app-a", json!({"spec": {"nodeSelector": {"kubernetes.io/arch": "arm64"}}}));
+    assert_step_contains(&arm.patch(Kind::NodePool, "new", other), &["PodFitsNoNewNode", "or move it to another NodePool"]);
+}
+
+#[test]
 fn the_placeholder_asks_the_successor_and_tolerates_its_taints() {
     let fleet = moving(due()).patch(Kind::Pod, "app-a", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
     let taints = json!({"spec": {"template": {"spec": {"taints": [{"key": "team", "effect": "NoSchedule"}]}}}});

@@ -85,14 +85,14 @@ fn remedy(look: &Look, basis: Basis<'_>, seen: &Assessment, node: &NodeEstimate)
     }
 }
 
-/// Returns a warning if the coming blackout is so long that the next replacement nodes expire in it.
+/// Returns a warning if a coming blackout is so long that the next replacement nodes expire in it.
 fn outlasting_blackout(look: &Look, seen: &Assessment) -> Option<Note> {
-    let blackout = next_blackout(look, seen).filter(|blackout| look.now < blackout.start)?;
+    let schedule = schedule_of(look, seen)?;
     let life = seen.derivation.and_then(|derivation| Some(derivation.expire_after? - derivation.t_rot))?;
     let finding = seen.findings.iter().find(|finding| finding.code == Code::BlackoutCutsChances)?;
-    schedule_of(look, seen)?
-        .outlasts(blackout, look.now, life)
-        .then(|| Note::new(&seen.pool, Kind::BlackoutTooLong, finding.message.clone()))
+    let mut soon = schedule.blackouts.ahead(look.now).take_while(|blackout| blackout.start <= later(look.now, NOTICE));
+    let is_too_long = soon.any(|blackout| look.now < blackout.start && schedule.outlasts(blackout, look.now, life));
+    is_too_long.then(|| Note::new(&seen.pool, Kind::BlackoutTooLong, finding.message.clone()))
 }
 
 /// Returns a note for each blackout that is the current or next one of some NodePools.

@@ -1,9 +1,11 @@
 //! Finds the blackouts and freezes that let nodes expire, from what every pass reads anyway.
 
+use std::cell::LazyCell;
+
 use chrono::TimeDelta;
 
 use super::{
-    estimate::{self, Fate, HeldNodes, NodeEstimate, Obstacle},
+    estimate::{self, Estimate, Fate, HeldNodes, NodeEstimate, Obstacle},
     preview,
     problems::is_long_freeze,
 };
@@ -25,9 +27,10 @@ pub(crate) fn lets_nodes_expire(context: &PoolContext<'_>, assessment: &Assessme
     }
     // Forecasts have no metrics.
     let is_reported = context.config.history.is_some() || preview::is_requested(context);
-    let mut coming = context.schedule.blackouts.ahead(context.now).filter(|blackout| context.now < blackout.start);
-    let soon = coming.next().filter(|blackout| is_reported && blackout.start <= later(context.now, NOTICE));
-    soon.is_some_and(|blackout| outlasts_new_nodes(context, blackout) || outlasts_a_node(context, assessment, blackout))
+    let coming = context.schedule.blackouts.ahead(context.now).filter(|blackout| context.now < blackout.start);
+    let mut soon = coming.take_while(|blackout| is_reported && blackout.start <= later(context.now, NOTICE));
+    let forecast = LazyCell::new(|| estimate::of_pool(context, assessment, &HeldNodes::new()));
+    soon.any(|blackout| outlasts_new_nodes(context, blackout) || outlasts_a_node(context, &forecast, blackout))
 }
 
 /// Whether even a node from the last window before the blackout expires in it.
@@ -37,11 +40,11 @@ fn outlasts_new_nodes(context: &PoolContext<'_>, blackout: &Closure) -> bool {
 }
 
 /// Whether a node expires between the start of the blackout and the next window, because no earlier window has time for it.
-fn outlasts_a_node(context: &PoolContext<'_>, assessment: &Assessment, blackout: &Closure) -> bool {
+fn outlasts_a_node(context: &PoolContext<'_>, forecast: &Estimate, blackout: &Closure) -> bool {
     let closed = blackout.start..context.schedule.open_from(blackout.start).next().map_or(Time::MAX_UTC, |open| open.start);
     let is_lost = |node: &NodeEstimate| match (node.fate, &node.obstacle) {
         (Fate::Expires(at), Some(Obstacle::NoWindow | Obstacle::NoPlace)) => closed.contains(&at),
         _ => false,
     };
-    estimate::of_pool(context, assessment, &HeldNodes::new()).nodes.iter().any(is_lost)
+    forecast.nodes.iter().any(is_lost)
 }

@@ -28,6 +28,14 @@ fn a_short_blackout_is_only_reported_if_no_window_before_it_can_save_a_node() {
 }
 
 #[test]
+fn a_short_blackout_hides_no_long_one_in_the_same_week() {
+    let both = [(4, 4), (6, 28)]
+        .map(|(from, to)| json!({"timezone": "UTC", "from": format!("2026-12-{from:02}"), "to": format!("2026-12-{to:02}")}));
+    assert!(!is_reported(&blackout(days(1), 4, 4)));
+    assert!(is_reported(&blackout(days(1), 4, 4).setting("blackouts", json!(both))));
+}
+
+#[test]
 fn a_freeze_is_reported_if_it_has_an_end_and_a_node_expires_before_that() {
     let frozen = |length: TimeDelta| is_reported(&fleet().claim("a", |claim| claim.age(days(10))).note(keys::FREEZE, ago(-length)));
     assert_eq!([days(3), days(5), days(400)].map(frozen), [false, true, false]);

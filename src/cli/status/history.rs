@@ -50,7 +50,8 @@ pub(crate) struct Progress {
     pub under_way: usize,
     /// The number of nodes that are not in progress, and for which the forecast has no replacement time.
     pub without_day: usize,
-    /// When the last node should be replaced. `None` if it has ended, a node has no replacement time, or a Deployment's rollout fails.
+    /// When the last node should be replaced. `None` if it has ended, a node has no replacement time or was held in the last
+    /// window, or a Deployment's rollout fails.
     pub expected_end: Option<Time>,
     pub ended_at: Option<Time>,
 }
@@ -64,12 +65,15 @@ pub(super) fn collect(
 ) -> (Vec<PoolHistory>, Vec<Progress>) {
     let mut pasts = Vec::new();
     let mut progress = Vec::new();
-    for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
+    for (pool, step) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
         let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
-        let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(estimates.get(pool)) else { continue };
+        let Some((History { windows, current, gaps, rollouts, held, .. }, forecast)) = history.zip(estimates.get(pool)) else { continue };
+        // What held a node in the last window may do so again in the next.
+        let was_held = |node: &NodeEstimate| matches!(node.fate, Fate::Replaced(_)) && held.contains(&node.claim);
+        let may_be_held = step.assessment.window.is_none() && forecast.nodes.iter().any(was_held);
         for rollout in &rollouts {
             let mut one = Progress::new(look, pool, rollout, forecast, forced_ends);
-            if problems.iter().any(|note| note.reason == Kind::RolloutFailed && note.pool == *pool) {
+            if may_be_held || problems.iter().any(|note| note.reason == Kind::RolloutFailed && note.pool == *pool) {
                 one.expected_end = None;
             }
             progress.push(one);

@@ -297,8 +297,11 @@ impl Status {
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let claim = part.split([' ', ',', ':', ';']).next().unwrap_or_default().trim_end_matches('.');
-            text +=
-                &self.nodes.get(claim).map_or_else(|| format!("NodeClaim {part}"), |node| format!("Node {node}{}", &part[claim.len()..]));
+            let rest = &part[claim.len()..];
+            text += &match self.nodes.get(claim) {
+                Some(node) => format!("Node {node}{}", rest.strip_prefix(&format!(" on Node {node}")).unwrap_or(rest)),
+                None => format!("NodeClaim {part}"),
+            };
         }
         text
     }

@@ -2,6 +2,7 @@
 
 use noderotation_core::{
     api::time::later,
+    schedule::{one_off_window, window::Occurrence},
     testing::fleet::{days, fleet, hours},
 };
 
@@ -83,6 +84,32 @@ fn each_time_of_a_held_node_includes_its_grace_period() {
     }
     let free = in_flight(recorded(drifted(&[]), 1)).old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(6))));
     assert_status_says(&free, &["No action needed", "expected to finish around 03:1"]);
+}
+
+#[test]
+fn open_promises_a_held_node_only_if_it_is_requested() {
+    let noon = later(now(), hours(9));
+    let once = one_off_window::annotation(Occurrence { start: noon, end: later(noon, hours(2)) });
+    let expiring = fleet().claim("a", |claim| claim.age(days(14) - hours(12))).note(keys::OPEN, once).when(noon);
+    let held = troubles::add(expiring, BlockerKind::Protection);
+    for (fleet, replaced) in [(protected_and_requested(held.clone(), "a"), 1), (held, 0)] {
+        let (look, estimates) = look_closely(&fleet, &config());
+        assert_eq!(usize::from(look.decision.steps["web"].start.is_some()), replaced);
+        assert_eq!(Outlook::of(&look, &estimates, [("web", later(noon, hours(2)))]).replaced, replaced);
+    }
+}
+
+#[test]
+fn a_node_that_is_only_held_at_night_is_named_as_the_cause_and_has_no_finish_time() {
+    let drift = json!({"kind": "drift", "since": ago(days(5)), "joinedAt": ago(days(5)), "nodes": 1, "left": 1});
+    let history = json!({"policy": "uid-weekly/1", "since": ago(-hours(8)), "rollouts": [drift], "held": ["a"]});
+    let stalled = drifted(&[]).claim("a", |claim| claim.age(days(5)).drifted_since(days(5))).note(keys::HISTORY, history.to_string());
+    let by_day =
+        stalled.note(keys::DRIFT_PROGRESS, json!({"drifted": 1, "movedAt": ago(days(5))}).to_string()).when(later(now(), hours(9)));
+    let config = Config { look_ahead: LookAhead::Everywhere, ..config() };
+    let text = status::tests::screen(&look_closely(&by_day, &config).0, &config, Format::Table);
+    assert!(text.contains("Node node-a has been drifted") && text.contains("it was held in the last window"), "{text}");
+    assert!(!text.contains("on Node node-a") && !text.contains("expected to finish"), "{text}");
 }
 
 #[test]

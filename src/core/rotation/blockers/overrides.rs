@@ -2,7 +2,7 @@
 
 use super::last_moment;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys},
+    api::{events::Reason, karpenter::NodeClaim, keys, time::Time},
     rotation::{
         blocker::Blocker,
         blocker_table::{BlockerKind, Urgency},
@@ -71,6 +71,11 @@ pub(crate) fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Miss
 /// Whether only a one-off window is open. Deadlines override nothing then: the user asked for more time, not for force.
 fn is_in_one_off_window(context: &PoolContext<'_>) -> bool {
     context.window().is_some() && context.schedule.open_at(context.now).is_none()
+}
+
+/// Returns when the node's last chance first overrides a blocker, which is in a window of the policy for the same reason.
+pub(crate) fn from_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+    Some(context.schedule.open_from(deadline::last_chance(context, claim)?).next()?.start)
 }
 
 /// Whether the node's rotation started inside one of the policy's windows.

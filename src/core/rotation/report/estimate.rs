@@ -449,17 +449,15 @@ fn estimate_without_rotation(
 fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstimate) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
     let from = due_at.max(node.backoff_until.unwrap_or(due_at));
-    // Deadlines override nothing in a one-off window.
-    let last_window = || Some(context.schedule.open_from(last_chance(context, claim)?).next()?.start);
-    let from = if node.despite_halt == Some(DespiteHalt::LastChance) { from.max(last_window()?) } else { from };
+    let by_deadline = || Some(from.max(overrides::from_last_chance(context, claim)?));
+    let from = if node.despite_halt == Some(DespiteHalt::LastChance) { by_deadline()? } else { from };
     let held = match &node.obstacle {
         None => return Some(from),
         Some(Obstacle::Held(_)) if node.despite_halt == Some(DespiteHalt::Canary) => return None,
         Some(Obstacle::Held(held)) => held,
         Some(Obstacle::Gate(gate)) if matches!(gate.kind, BlockerKind::StuckDrains | BlockerKind::NewNodesBad) => return Some(from),
-        Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::Headroom || is_overridden_before_expiration(gate) => {
-            return Some(from.max(last_chance(context, claim)?));
-        }
+        Some(Obstacle::Gate(gate)) if gate.kind == BlockerKind::Headroom => return Some(from.max(last_chance(context, claim)?)),
+        Some(Obstacle::Gate(gate)) if is_overridden_before_expiration(gate) => return by_deadline(),
         Some(_) => return None,
     };
     match held.last_resort {
@@ -467,7 +465,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &NodeEstim
         LastResort::AfterJobs(Some(until)) => Some(from.max(until)),
         resort if due == Due::Asked && resort.can_drain() => Some(from),
         resort if resort.lets_expire() => None,
-        resort => Some(from.max(resort.spares_jobs_until().or_else(|| last_chance(context, claim))?)),
+        resort => resort.spares_jobs_until().map(|until| from.max(until)).or_else(by_deadline),
     }
 }
 

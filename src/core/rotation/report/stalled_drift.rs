@@ -143,6 +143,10 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     if let Some(cause) = context.view.or_default_if_failed(node_obstacle(context, claim))? {
         return Ok(cause);
     }
+    // A PDB may allow no eviction only at night, when its workload is scaled down.
+    if context.records.history_of(context.pool).is_some_and(|history| history.held.contains(&claim.metadata.name)) {
+        return Ok("it was held in the last window, but isn't now. The Event NodeHeld and the log of that window say why".into());
+    }
     // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
     if !context.settings().replace_drifted {
         let event_message = context.view.blocked_claims().map(|event_message| event_message.get(&claim.metadata.uid));

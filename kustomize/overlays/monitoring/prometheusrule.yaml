@@ -77,7 +77,7 @@ spec:
         - alert: NoderotationDrainStuck
           expr: max_over_time(noderotation_drain_stuck[5m]) > 0
           labels:
-            severity: critical
+            severity: warning
           annotations:
             summary: "A drain in NodePool {{ $labels.nodepool }} is stuck"
             description: "It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes."
@@ -174,10 +174,12 @@ spec:
             runbook_url: docs/runbook.md#noderotationneedsrepair
         # Compares with the maximum duration of a rotation. If the NodePool's nodes never become due, that is 0, and one
         # day is used instead.
+        # A stuck drain has its own alert, and can wait until morning.
         - alert: NoderotationStalled
           expr: |-
             time() - (max_over_time((noderotation_in_progress_since_timestamp < time() + 300)[5m:1m]) > 0)
               > (max_over_time(noderotation_t_rot_bound_seconds[5m]) > 0 or max_over_time(noderotation_t_rot_bound_seconds[5m]) + 86400)
+            unless max_over_time(noderotation_drain_stuck[5m]) > 0
           for: 10m
           labels:
             severity: critical
@@ -186,10 +188,12 @@ spec:
             description: "It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes."
             runbook_url: docs/runbook.md#noderotationstalled
         - alert: NoderotationDeadlineNear
-          expr: (noderotation_next_deadline_timestamp > 0) - time() < noderotation_t_rot_bound_seconds
+          expr: |-
+            (noderotation_next_deadline_timestamp > 0) - time() < noderotation_t_rot_bound_seconds
+            unless noderotation_data_loss_near > 0
           for: 5m
           labels:
-            severity: critical
+            severity: warning
           annotations:
             summary: "A node in NodePool {{ $labels.nodepool }} expires in {{ $value | humanizeDuration }}"
             description: "A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready."
@@ -256,3 +260,14 @@ spec:
             summary: "A blackout or freeze will let nodes in NodePool {{ $labels.nodepool }} expire"
             description: "No rotation starts during it, but Karpenter still expires nodes. To see the first date and the remedy, run: noderotation status {{ $labels.nodepool }}"
             runbook_url: docs/runbook.md#noderotationpausetoolong
+        - alert: NoderotationDeadlineNear
+          expr: |-
+            (noderotation_next_deadline_timestamp > 0) - time() < noderotation_t_rot_bound_seconds
+            and noderotation_data_loss_near > 0
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: "An expiration in NodePool {{ $labels.nodepool }} is about to destroy a local volume"
+            description: "The next node expires in {{ $value | humanizeDuration }}. To see which data to save, run: noderotation status {{ $labels.nodepool }}"
+            runbook_url: docs/runbook.md#noderotationdeadlinenear

@@ -1,6 +1,7 @@
 //! Describes NodePools through Events, the history and estimates. Nothing here replaces a node.
 
 pub(super) mod assessment;
+pub(super) mod data_loss;
 pub(super) mod drain_warnings;
 pub mod estimate;
 pub(super) mod events;

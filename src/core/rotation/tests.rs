@@ -21,6 +21,7 @@ mod capacity;
 mod cases;
 mod census;
 mod counts;
+mod data_loss;
 mod draining;
 mod drifted_replacement;
 mod dry_run;

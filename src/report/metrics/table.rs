@@ -133,6 +133,11 @@ pub const METRICS: &[Metric] = &[
         |pool| unix_seconds(pool.next_deadline),
     ),
     gauge(
+        "noderotation_data_loss_near",
+        "1 while a node expires in less time than a rotation can take, and has a local volume or can't be checked.",
+        |pool| flag(pool.is_data_loss_near),
+    ),
+    gauge(
         "noderotation_pause_too_long",
         "1 while a node will expire in a blackout that begins within 7 days, or before the end of a freeze of at most a year.",
         |pool| flag(pool.is_pause_too_long),

@@ -568,7 +568,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -580,7 +580,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -601,7 +601,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -613,7 +613,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -625,7 +625,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -637,7 +637,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -649,7 +649,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A drain in NodePool web is stuck
         description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
@@ -1269,6 +1269,19 @@ tests:
         summary: A rotation in NodePool web has been running for 1d 0h 15m 0s, longer than its expected maximum
         description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
+- name: a stuck drain is no stalled rotation
+  interval: 1m
+  input_series:
+  - series: noderotation_in_progress_since_timestamp{job="noderotation",nodepool="web",cluster="blue"}
+    values: 60x300
+  - series: noderotation_t_rot_bound_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: 4740x300
+  - series: noderotation_drain_stuck{job="noderotation",nodepool="web",cluster="blue"}
+    values: 0x70 1x229
+  alert_rule_test:
+  - eval_time: 150m
+    alertname: NoderotationStalled
+    exp_alerts: []
 - name: the deadline comes nearer than a rotation
   interval: 1m
   input_series:
@@ -1290,7 +1303,7 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A node in NodePool web expires in 1h 10m 0s
         description: A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready.
@@ -1302,10 +1315,35 @@ tests:
         job: noderotation
         nodepool: web
         cluster: blue
-        severity: critical
+        severity: warning
       exp_annotations:
         summary: A node in NodePool web expires in 50m 0s
         description: A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready.
+        runbook_url: docs/runbook.md#noderotationdeadlinenear
+- name: only the expiration of a local volume is critical
+  interval: 1m
+  input_series:
+  - series: noderotation_next_deadline_timestamp{job="noderotation",nodepool="web",cluster="blue"}
+    values: 12000x300
+  - series: noderotation_t_rot_bound_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: 4740x300
+  - series: noderotation_data_loss_near{job="noderotation",nodepool="web",cluster="blue"}
+    values: 0x122 1x177
+  alert_rule_test:
+  - eval_time: 127m
+    alertname: NoderotationDeadlineNear
+    exp_alerts: []
+  - eval_time: 130m
+    alertname: NoderotationDeadlineNear
+    exp_alerts:
+    - exp_labels:
+        job: noderotation
+        nodepool: web
+        cluster: blue
+        severity: critical
+      exp_annotations:
+        summary: An expiration in NodePool web is about to destroy a local volume
+        description: 'The next node expires in 1h 10m 0s. To see which data to save, run: noderotation status web'
         runbook_url: docs/runbook.md#noderotationdeadlinenear
 - name: no deadline, or one that is far
   interval: 1m

@@ -11,7 +11,7 @@ use crate::{
         context::PoolContext,
         placeholder, postponement,
         recovery::{self, progress},
-        report::{assessment, events, history, stalled_drift},
+        report::{assessment, data_loss, events, history, stalled_drift},
         slow_drains,
         state::{PoolState, SlowDrainProgress},
         step::{Action, Assessment, Command, InFlight, Intent, Step, Wait},
@@ -65,6 +65,7 @@ fn stand_still(context: PoolContext<'_>, why: &str, running: Vec<Command>, postp
     let slow = slow_drains::without_anchor(&context, &state).map(|(_, flight)| InFlight { waiting_for: UNCHECKED.into(), ..flight });
     let assessment = assessment::build(&context, &state, &running, slow.collect());
     let assessment = Assessment {
+        is_data_loss_near: data_loss::is_near(&context, &mut Missing::default()),
         findings: state.findings,
         drift_stalled: stalled.nodes,
         drifted: stalled.drifted,

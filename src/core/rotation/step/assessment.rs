@@ -44,6 +44,8 @@ pub struct Assessment {
     pub freeze_until: Option<Time>,
     /// Whether a node expires before the end of a freeze, or because of a blackout that begins within a week.
     pub is_pause_too_long: bool,
+    /// Whether a node that may have a local volume expires in less time than a rotation can take.
+    pub is_data_loss_near: bool,
     /// The number of NodeClaims whose lifetime is no longer than their lead time.
     pub short_lead: usize,
     /// The earliest expiration time of a NodeClaim that is not being deleted.

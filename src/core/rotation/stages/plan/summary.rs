@@ -6,7 +6,7 @@ use crate::{
         blockers::held_event,
         context::PoolContext,
         placeholder,
-        report::{assessment, events, history, next_start, pauses, preview},
+        report::{assessment, data_loss, events, history, next_start, pauses, preview},
         slots::surge,
         state::PoolState,
         step::{Action, Assessment, Command, Step, Wait},
@@ -26,6 +26,7 @@ pub(super) fn build(
     let Upkeep { mut bookkeeping, stalled, postponed_for, mut deferred } = upkeep;
     bookkeeping.append(of_slow_drains);
     let preview = deferred.defer(preview::build(&context)).unwrap_or_default();
+    let is_data_loss_near = data_loss::is_near(&context, &mut deferred);
     let error = planning.error().or_else(|| context.view.failure(deferred.clone()).ok());
     planning.add_preview(preview.skipped);
     planning.skipped.extend(context.anchored().filter_map(|claim| held_event::of_overdue_wait(&context, claim)));
@@ -43,7 +44,7 @@ pub(super) fn build(
     let history = history::next_entry(&context, &state, &planning.skipped, &intents, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
 
-    let assessment = assessment::build(&context, &state, &commands, slow_drains);
+    let assessment = Assessment { is_data_loss_near, ..assessment::build(&context, &state, &commands, slow_drains) };
     let assessment = complete(assessment, &mut context, &mut state, &mut planning);
     next_start::add_to_events(&context, &state.recovery, &assessment, &mut events);
     let step = Step {

@@ -46,7 +46,7 @@ const CHANGES: [(&str, usize, &str); 19] = [
     ("prometheus", 1, r#"{"name":"NODEROTATION_PROMETHEUS","value":"http://prometheus.monitoring:9090"}"#),
     ("prometheus", 2, r#""name":"noderotation-prometheus","optional":true"#),
     ("webhook", 4, "noderotation-webhook"),
-    ("runbook-links", 26, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
+    ("runbook-links", 27, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
     ("rollouts", 1, r#"{"name":"NODEROTATION_ROLLOUTS","value":"true"}"#),
     ("drains", 1, r#"{"name":"NODEROTATION_DRAINS","value":"true"}"#),
     ("monitoring-namespace", 1, r#""values":["monitoring"]}]}}"#),

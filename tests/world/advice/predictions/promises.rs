@@ -56,7 +56,8 @@ pub fn of_plan(screen: &str, now: Time) -> Option<Time> {
     if row.contains("will be replaced starting now") || row.contains("today, the first now") {
         return Some(now);
     }
-    let time = after(&row, "will be replaced on ").or(after(&row, "as a canary on "))?;
+    let of_halt = after(&row, "the halted NodePool ").and_then(|retry| after(retry, " on "));
+    let time = after(&row, "will be replaced on ").or(of_halt)?;
     Some(parse_time(&time.replacen(" from ", " ", 1), now))
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use noderotation::world::fleet::NodeSpec;
 use noderotation_core::{
-    api::keys,
+    api::{events::Reason, keys},
     rotation::{blocker_table::BlockerKind, testing::kinds_of_holds},
 };
 
@@ -38,7 +38,7 @@ fn is_excused(pair: [Trouble; 2]) -> bool {
     use {BlockerKind::*, Trouble::*};
     // A NodePool with one slot has one place for a wait for Jobs.
     let have_jobs = pair.iter().all(|trouble| matches!(trouble, Hold(Work) | LongJob));
-    // Two broken workloads halt the NodePool, and no deadline overrides that.
+    // Two broken workloads halt the NodePool, and no deadline overrides that in the same window.
     let are_broken = pair.iter().all(|trouble| matches!(trouble, Hold(WorkloadNotBack | LastPods)));
     // A stuck rollout can be the second broken workload.
     let is_stuck_beside_broken = pair.contains(&Hold(NoRollout)) && pair.contains(&Hold(WorkloadNotBack));
@@ -75,7 +75,10 @@ fn a_free_node_passes_a_halt_beside_each_held_one_and_so_does_that_if_its_last_c
         let [ours, usual] = [night, unhalted].map(|night| play(&night, None, None));
         assert_eq!(ours.wrong, [""; 0], "{trouble:?}");
         let is_expected = drained_at(&usual, 0).is_some() && !PRIMARIES.contains(&trouble);
-        assert_eq!([0, 1].map(|node| drained_at(&ours, node).is_some()), [is_expected, true], "{trouble:?}");
+        assert_eq!(drained_at(&ours, 0).is_some(), is_expected, "{trouble:?}");
+        // A workload that breaks after the first node stops the second.
+        let has_broken = ours.notices.iter().any(|notice| notice.is(Reason::WorkloadNotBack) && notice.subject.contains("app-0"));
+        assert!(drained_at(&ours, 1).is_some() || has_broken, "{trouble:?}");
     }
 }
 

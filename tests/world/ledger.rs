@@ -320,10 +320,9 @@ impl Ledger {
 
 /// Violations of (1) and (3), which hold after every write. `operator` and `released` are as in [`Ledger`].
 pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bool)>, released: &BTreeSet<String>) -> Vec<String> {
-    let crowded = world.view.pools.keys().filter_map(|pool| {
+    // Without a policy, nothing starts, and nothing says any longer how many slots the rotations in flight had.
+    let crowded = world.view.pools.keys().filter(|_| !world.view.policies.is_empty()).filter_map(|pool| {
         let in_flight = world.view.claims_of(pool).filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining));
-        // Drains can't be stopped when their policy is deleted, and nothing says any longer how many slots it had.
-        let in_flight = in_flight.filter(|claim| !claim.metadata.is_deleting() || !world.view.policies.is_empty());
         // A NodeClaim that somebody else deleted stays `pending` if the API server rejects our last write to it.
         let is_over = |claim: &NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Pending;
         let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name) && !is_over(claim) && !awaits_jobs(claim)).count();

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::{
     at_risk::{add_pod, small},
-    scenario::{Scenario, one_of},
+    scenario::{Meddling, Scenario, one_of},
 };
 
 const ROLE: &str = "role";
@@ -54,14 +54,25 @@ pub fn add(scenario: &mut Scenario, name: &str, nodes: &[usize], reaction: React
     scenario.databases.push((name.into(), reaction));
 }
 
-/// Adds some databases to the scenario of a seed. Without a grace period, a stuck primary would hold its drain forever.
+/// Adds some databases to the scenario of a seed. Only a short grace period ends the drain of a stuck primary before the
+/// scenario ends.
 pub fn add_some(scenario: &mut Scenario) {
     let rng = &mut Pcg64Mcg::seed_from_u64(scenario.seed ^ 0xDB);
-    let (nodes, is_forced) = (scenario.pools[0].nodes.len(), scenario.pools[0].nodes[0].grace.is_some());
+    let nodes = scenario.pools[0].nodes.len();
+    let is_forced = !matches!(scenario.pools[0].nodes[0].grace.as_deref(), None | Some("24h"));
     for index in (0..rng.random_range(1..4)).filter(|_| nodes > 1 && is_forced) {
         let (first, instances) = (rng.random_range(0..nodes), rng.random_range(2..=nodes.min(3)));
         let reaction = one_of(rng, [Reaction::SwitchOver(10), Reaction::SwitchOver(10), Reaction::SwitchOver(200), Reaction::Nothing]);
         add(scenario, &format!("pg{index}"), &Vec::from_iter((first..first + instances).map(|node| node % nodes)), reaction);
+    }
+    // Databases become the first workloads, and their model can't add members.
+    scenario.meddling.retain(|(_, deed)| scenario.databases.is_empty() || !scales(deed));
+}
+
+fn scales(deed: &Meddling) -> bool {
+    match deed {
+        Meddling::InFlight(_, deed) => scales(deed),
+        _ => matches!(deed, Meddling::Scale(..)),
     }
 }
 

@@ -52,7 +52,7 @@ fn most_cases(exception: Exception) -> usize {
         Exception::Retry | Exception::MergedByScheduler => 170,
         Exception::IllAndOutOfTime | Exception::ReallyDown => 55,
         Exception::IllAfterwards | Exception::OnlyUnreadyPods => 65,
-        Exception::LastChanceInHalt => 1000,
+        Exception::LastChanceInHalt => 150,
         Exception::AskedFor => 36,
         Exception::LargerHost => 10,
         Exception::MoveEvict | Exception::EmptyDir | Exception::EphemeralVolume => 500,

@@ -20,7 +20,7 @@ async fn in_a_later_window_only_the_nodes_that_would_expire_pass_the_halt() {
     passes.install(&expiring("web")).await;
     for app in ["dead-0", "dead-1", "old-0", "old-1"] {
         passes.deploy(&single(app)).await;
-        // The oldest node goes first, and times have whole seconds.
+        // The oldest node is replaced first, and times have whole seconds.
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     }
     let expiring_claims = Vec::from_iter(passes.claims("web").await.iter().map(name));

@@ -1,4 +1,4 @@
-//! The screens and Events say which nodes go during a halt, and when.
+//! The screens and Events say which nodes are replaced during a halt, and when.
 
 use noderotation_core::testing::fleet::{days, halted};
 

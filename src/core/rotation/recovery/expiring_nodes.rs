@@ -1,7 +1,7 @@
 //! Lets the nodes that would expire pass a halt that time doesn't end: two workloads that can't start anywhere would
 //! otherwise stop a NodePool for good. Their Pods meet the new nodes anyway, at most one window later.
 //!
-//! They go one at a time, each after the outcome of the last. A workload that breaks renews the halt, which stops them for
+//! They are replaced one at a time, each after the outcome of the last. A workload that breaks renews the halt, which stops them for
 //! that window. None is a canary: an AMI that breaks only some workloads would otherwise reach the nodes that have weeks.
 
 use super::canary;

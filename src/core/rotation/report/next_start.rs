@@ -68,7 +68,7 @@ fn describe_first_start(context: &PoolContext<'_>, assessment: &Assessment, fore
     })
 }
 
-/// Says which nodes go during a halt that time doesn't end, and from when.
+/// Says which nodes are replaced during a halt that time doesn't end, and from when.
 fn describe_halt(context: &PoolContext<'_>, forecast: &Estimate) -> Option<String> {
     let group = |why| {
         let nodes = Vec::from_iter(forecast.nodes.iter().filter(|node| node.despite_halt == Some(why)));
